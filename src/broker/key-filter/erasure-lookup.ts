@@ -4,12 +4,12 @@
 // It looks up to the log end, not the high watermark: a follower or a new leader may not know yet that an erasure was acknowledged. Such a
 // marker could also still be truncated, so the read can neither return nor skip the records, and is retried.
 import { toByteString } from '../../base/byte-string.ts'
-import type { OffsetRange } from '../../core/keys/key-entry.ts'
 import { batchSizeOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { isErasureMarker } from '../../formats/record/erasure-marker.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
+import type { OffsetRange } from '../../model/object-storage/offset-ranges.ts'
 import { type ReadRequest, type Replica, requireSameLog } from '../partition/replica-read.ts'
 import type { KeyFilter } from './key-filter.ts'
 

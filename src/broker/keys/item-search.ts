@@ -4,15 +4,10 @@
 //
 // `advance` does most of the search, which needs files. `finish` covers the records that arrived meanwhile, from the index's tail in
 // memory. It is synchronous, so that nothing comes between it and the append (KEY-02).
-import {
-  ANY_ERASURE,
-  type KeyEntry,
-  type KeyHash,
-  type OffsetRange,
-  sliceOf,
-} from '../../core/keys/key-entry.ts'
+import { ANY_ERASURE, type KeyEntry, type KeyHash, sliceOf } from '../../core/keys/key-entry.ts'
 import { isErasureMarker } from '../../formats/record/erasure-marker.ts'
 import type { Offset } from '../../model/ids.ts'
+import type { OffsetRange } from '../../model/object-storage/offset-ranges.ts'
 import { type ItemRequest, namesVersion } from './append-item.ts'
 import {
   type IndexedReplica,

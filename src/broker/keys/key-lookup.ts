@@ -8,7 +8,6 @@ import {
   erasureHash,
   type KeyEntry,
   type KeyHash,
-  type OffsetRange,
   sliceOf,
   TOMBSTONE_FLAG,
   TRANSACTIONAL_FLAG,
@@ -22,6 +21,7 @@ import { readExtent } from '../../io/storage/keys/indexed-records.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
+import type { OffsetRange } from '../../model/object-storage/offset-ranges.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { blockingTransaction, type Replica, requireSameLog } from '../partition/replica-read.ts'
 

@@ -1,8 +1,7 @@
 // Calculates when a schedule's cron pattern is next due, with the library croner. Here it starts no timer, and reads no clock.
 import { Cron } from 'croner'
-import { quoted } from '../../core/timers/due-time.ts'
-import { invalidPattern } from '../../core/timers/schedule-headers.ts'
-import type { NextTime } from '../../core/timers/schedule-runs.ts'
+import type { NextTime } from '../../core/timers/schedules.ts'
+import { invalidPattern, quoted } from '../../core/timers/timer-headers.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { DEFAULT_TIME_ZONE } from '../../model/timers/schedule.ts'
 

@@ -2,7 +2,7 @@
 // computes the successors for one round of publishing, before that round's transaction begins.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { type DueTimer, describeProblem, type PublicationPlan } from '../../core/timers/publication.ts'
-import { planRun } from '../../core/timers/schedule-runs.ts'
+import { planRun } from '../../core/timers/schedules.ts'
 import { decodeSchedule } from '../../core/timers/stored-timer.ts'
 import { SCHEDULES_PER_ROUND_MAX } from '../../model/timers/schedule.ts'
 import type { ScheduleCalculator, TimeCache } from './schedule-calculator.ts'

@@ -5,8 +5,12 @@
 // 3. End the timer, with a tombstone or with the next timer of its schedule.
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { concatBytes } from '../../base/bytes.ts'
-import { toJobBatch } from '../../core/timers/job-timer.ts'
-import { buildSuccessors, type DueTimer, type PartitionWrite } from '../../core/timers/publication.ts'
+import {
+  buildSuccessors,
+  type DueTimer,
+  type PartitionWrite,
+  toJobBatch,
+} from '../../core/timers/publication.ts'
 import { buildTombstones, packTimers } from '../../core/timers/stored-timer.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import { append } from '../../formats/protocol/keys/key-apis.ts'

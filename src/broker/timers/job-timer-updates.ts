@@ -5,10 +5,9 @@
 // applies only to the job with its send id. An addition replaces an existing timer only if that job was cancelled or has ended
 // (`replaces`). The addition's `freeBelow` shows the latter: all jobs with this id below that offset of the target partition have ended.
 import { idHeaderOf } from '../../core/keys/index-batches.ts'
-import { readDueTime } from '../../core/timers/due-time.ts'
-import { cancelled, replaces, sendIdOf } from '../../core/timers/job-timer.ts'
+import { cancelled, refusalBy, replaces, sendIdOf } from '../../core/timers/publication.ts'
 import { packTimers, storedKeyOf, type Timer } from '../../core/timers/stored-timer.ts'
-import { refusalBy } from '../../core/timers/target-topic.ts'
+import { readDueTime } from '../../core/timers/timer-headers.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { updateJobTimers } from '../../formats/protocol/timers/job-timers.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'

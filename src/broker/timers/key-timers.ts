@@ -5,9 +5,8 @@
 // item is reported as remaining if its key may still have a timer, and the caller then repeats it.
 import { toByteString } from '../../base/byte-string.ts'
 import { groupBy } from '../../base/group-by.ts'
-import { cancelled, publishesJob, sendIdOf } from '../../core/timers/job-timer.ts'
+import { cancelled, publishesJob, refusalBy, sendIdOf } from '../../core/timers/publication.ts'
 import { buildTombstones, packTimers } from '../../core/timers/stored-timer.ts'
-import { refusalBy } from '../../core/timers/target-topic.ts'
 import { type IndexedTimer, KeySearch } from '../../core/timers/timer-table.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { eraseTimers } from '../../formats/protocol/keys/erase-timers.ts'

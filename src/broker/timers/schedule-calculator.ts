@@ -2,7 +2,7 @@
 // about 0.2 ms, and up to 20 ms if it never matches, so the work is done in time slices, between which the event loop runs (JOB-13). All
 // partitions of a broker share one calculator, so their slices do not add up.
 import type { Clock } from '../../base/clock.ts'
-import { intervalTimes, type NextTime } from '../../core/timers/schedule-runs.ts'
+import { intervalTimes, type NextTime } from '../../core/timers/schedules.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TimerSchedule } from '../../model/timers/schedule.ts'
 import { cronTimes } from './cron-times.ts'

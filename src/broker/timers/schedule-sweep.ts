@@ -3,7 +3,7 @@
 // The dispatcher does not wait for this: it checks each run itself.
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { DueTimer } from '../../core/timers/publication.ts'
-import { isOfDeletedUser, withUserStamp } from '../../core/timers/schedule-owner.ts'
+import { isOfDeletedUser, withUserStamp } from '../../core/timers/schedules.ts'
 import { buildTombstones, decodeSchedule, idOf, packTimers } from '../../core/timers/stored-timer.ts'
 import { type TimerPosition, TimerSelection } from '../../core/timers/timer-table.ts'
 import { TIMER_ROUND_MAX } from '../../model/limits.ts'

@@ -1,7 +1,7 @@
 // An upsert is a record with which a client creates or replaces a schedule. This file computes when each such schedule first runs.
 
-import { planUpsert, type ScheduleProgress } from '../../core/timers/schedule-runs.ts'
-import { invalid, type Refusal } from '../../core/timers/target-topic.ts'
+import { invalid, type Refusal } from '../../core/timers/publication.ts'
+import { planUpsert, type ScheduleProgress } from '../../core/timers/schedules.ts'
 import type { TimerIndex } from '../../core/timers/timer-index.ts'
 import type { ScheduleUpsert } from '../../core/timers/timer-intake.ts'
 import { VltavaError } from '../../model/errors.ts'

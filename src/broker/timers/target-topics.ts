@@ -2,7 +2,7 @@
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import { minIsrOf } from '../../core/metadata/eligible-replicas.ts'
 import { topicConfigOf } from '../../core/metadata/settings/topic-configs.ts'
-import type { TargetTopic } from '../../core/timers/target-topic.ts'
+import type { TargetTopic } from '../../core/timers/publication.ts'
 import { HEADER_BYTES } from '../../formats/record/batch-format.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 

@@ -1,6 +1,6 @@
 // Serves `cancel-timer` for one partition of the timer topic. Unlike a cancellation that is produced, it reports whether it was in time.
 // That takes no clock: a publication begins with an append to this partition, so the order of the log decides which came first.
-import { cancelled, sendIdOf } from '../../core/timers/job-timer.ts'
+import { cancelled, sendIdOf } from '../../core/timers/publication.ts'
 import { buildTombstones, packTimers } from '../../core/timers/stored-timer.ts'
 import { CANCELLED } from '../../core/timers/timer-table.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'

@@ -9,8 +9,11 @@
 
 import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
 import { timeSkipsOf } from '../../base/time-skips.ts'
-import type { VoterWallClockReply } from '../../core/log/wall-clock-validator.ts'
-import { quorumTimeBounds, type TimeBounds } from '../../core/timers/quorum-time.ts'
+import {
+  quorumTimeBounds,
+  type TimeBounds,
+  type VoterWallClockReply,
+} from '../../core/log/wall-clock-validator.ts'
 import type { VoterClockReader } from '../cluster/voter-clock-reader.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
 

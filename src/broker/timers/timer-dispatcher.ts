@@ -13,16 +13,16 @@ import { groupBy } from '../../base/group-by.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { Activity } from '../../base/time-skips.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
-import { publishesJob } from '../../core/timers/job-timer.ts'
 import {
   type Destination,
   type DueTimer,
   type PartitionWrite,
   planPublication,
+  publishesJob,
+  TargetBackoff,
 } from '../../core/timers/publication.ts'
-import { isOfDeletedUser } from '../../core/timers/schedule-owner.ts'
+import { isOfDeletedUser } from '../../core/timers/schedules.ts'
 import { idOf } from '../../core/timers/stored-timer.ts'
-import { TargetBackoff } from '../../core/timers/target-backoff.ts'
 import { BLOCKED, type IndexedTimer, TimerSelection } from '../../core/timers/timer-table.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'

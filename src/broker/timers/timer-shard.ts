@@ -4,7 +4,7 @@
 // A timer's *target* is the topic to which it will be published. The index is in memory, and has one table of timers for each target. A
 // timer is *blocked* if it is due but could not be published, for example because its target did not take it.
 
-import { isOfDeletedUser } from '../../core/timers/schedule-owner.ts'
+import { isOfDeletedUser } from '../../core/timers/schedules.ts'
 import { decodeSchedule, idOf, storedDoneUntilMs } from '../../core/timers/stored-timer.ts'
 import { TimerIndex } from '../../core/timers/timer-index.ts'
 import { CANCELLED, type IndexedTimer, TimerSelection } from '../../core/timers/timer-table.ts'

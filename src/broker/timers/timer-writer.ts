@@ -9,7 +9,7 @@
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import { userStampOf } from '../../core/timers/schedule-owner.ts'
+import { userStampOf } from '../../core/timers/schedules.ts'
 import type { UserStamp } from '../../core/timers/stored-timer.ts'
 import type { TimerIndex } from '../../core/timers/timer-index.ts'
 import { type IntakeContext, type ScheduleUpsert, toStoredBatch } from '../../core/timers/timer-intake.ts'

@@ -2,7 +2,7 @@
 // coordinator will end it. To *identify* a transaction is to find its transactional id from the producer id that a partition knows. The
 // state partitions are those of __transaction_state.
 
-import { isOpen, type TransactionView } from '../../core/transactions/transaction-metadata.ts'
+import { isOpen, type TransactionView } from '../../core/transactions/transactional-id.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import {
   abortTransaction,

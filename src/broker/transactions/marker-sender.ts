@@ -6,10 +6,7 @@ import type { Task, TaskScope } from '../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'
-import type {
-  TransactionMetadata,
-  TransactionPartition,
-} from '../../core/transactions/transaction-metadata.ts'
+import type { TransactionMetadata, TransactionPartition } from '../../core/transactions/transactional-id.ts'
 import { fromWireError, type WireError } from '../../formats/protocol/error-schema.ts'
 import { writeMarkers } from '../../formats/protocol/transactions/peer-apis.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -6,23 +6,21 @@ import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
 import { skippedMs } from '../../base/time-skips.ts'
 import {
+  type AddPartitionsRequest,
+  abortByCoordinator,
+  addPartitions,
+  checkPartitions,
   currentProducer,
+  type EndRequest,
+  endTransaction,
+  type InitRequest,
+  initProducer,
   isSameTransaction,
   type TransactionIdentity,
   type TransactionMetadata,
   type TransactionPartition,
   type TransactionView,
-} from '../../core/transactions/transaction-metadata.ts'
-import {
-  type AddPartitionsRequest,
-  abortByCoordinator,
-  addPartitions,
-  checkPartitions,
-  type EndRequest,
-  endTransaction,
-  type InitRequest,
-  initProducer,
-} from '../../core/transactions/transitions.ts'
+} from '../../core/transactions/transactional-id.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, PartitionIndex, PartitionKey, TopicPartition } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'

@@ -1,7 +1,7 @@
 // Limits the memory that the transaction coordinator uses for transactional ids. It only rejects growth: stored ids always load, and an
 // open transaction can always end.
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import type { TransactionView } from '../../core/transactions/transaction-metadata.ts'
+import type { TransactionView } from '../../core/transactions/transactional-id.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { TRANSACTIONAL_IDS_PER_PARTITION_MAX } from '../../model/limits.ts'
 import { budgetBytes, MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'

@@ -11,15 +11,17 @@ import {
   encodeTransactionRecord,
   type TransactionRecord,
 } from '../../core/transactions/record-format.ts'
-import { isOpen, isPrepared, type TransactionMetadata } from '../../core/transactions/transaction-metadata.ts'
-import { TransactionTimeouts } from '../../core/transactions/transaction-timeouts.ts'
 import {
   abortByCoordinator,
   complete,
   isExpired,
+  isOpen,
+  isPrepared,
+  type TransactionMetadata,
+  TransactionTimeouts,
   type Transition,
   type TransitionContext,
-} from '../../core/transactions/transitions.ts'
+} from '../../core/transactions/transactional-id.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { BrokerEnvironment, TransactionSettings } from '../common/broker-environment.ts'

@@ -4,7 +4,7 @@
 // Most names are those of Jepsen's Kafka workload. The prefix `int-` means within one operation. G1a is a read of a value whose send
 // failed, and G0 and G1c are cycles of dependencies between operations.
 import type { HistoryValue, SeenRecord, TopicPartitionKey } from './history.ts'
-import type { ObservedValue } from './version-order.ts'
+import type { ObservedValue } from './history-index.ts'
 
 export const CHECK_ID_BY_NAME = {
   'inconsistent-offsets': 'CHK-2',
@@ -150,9 +150,70 @@ export function classifyAnomaly(report: AnomalyReport, isAllowed: boolean): Clas
   return { ...report, check: CHECK_ID_BY_NAME[report.name], isAllowed }
 }
 
-export function formatHistoryValue(value: HistoryValue): string {
-  const text = JSON.stringify(value)
-  return text.length > 60 ? `${text.slice(0, 57)}...` : text
+/** Anomalies that are tolerated by default, because interleaved transactions cause them legitimately (CHK-15). */
+const ALLOWED_BY_DEFAULT: readonly CheckName[] = ['int-send-skip', 'G0', 'G0-process', 'G0-realtime']
+
+/** The anomalies that are tolerated if the check that found them names an exemption. */
+const EXEMPTED_CHECKS: Readonly<Record<AnomalyExemption, readonly CheckName[]>> = {
+  rebalance: ['poll-skip', 'nonmonotonic-poll'],
+  'write-order': ['G1c', 'G1c-process', 'G1c-realtime'],
+}
+
+export interface AnomalyToleranceRules {
+  /** Further anomaly kinds to report without counting them as errors. */
+  readonly allowed?: readonly CheckName[]
+  /** Anomaly kinds that always count as errors. */
+  readonly forbidden?: readonly CheckName[]
+  /** How many anomalies to keep of each kind; the rest are only counted. Default 100. */
+  readonly findingsMax?: number
+}
+
+export interface AnomalyCounts {
+  readonly errors: number
+  readonly allowed: number
+}
+
+/** Collects the anomalies that the checks find, and decides which are errors and which are tolerated. */
+export class AnomalyCollector {
+  readonly #toleratedChecks: ReadonlySet<CheckName>
+  readonly #alwaysErrorChecks: ReadonlySet<CheckName>
+  readonly #keptPerCheckMax: number
+  readonly #anomalies: ClassifiedAnomaly[] = []
+  readonly #counts = new Map<CheckName, { errors: number; allowed: number }>()
+
+  constructor(rules: AnomalyToleranceRules) {
+    this.#alwaysErrorChecks = new Set(rules.forbidden)
+    this.#toleratedChecks = new Set([...ALLOWED_BY_DEFAULT, ...(rules.allowed ?? [])])
+    this.#keptPerCheckMax = rules.findingsMax ?? 100
+  }
+
+  get anomalies(): readonly ClassifiedAnomaly[] {
+    return this.#anomalies.toSorted((a, b) => Number(a.isAllowed) - Number(b.isAllowed))
+  }
+
+  get counts(): ReadonlyMap<CheckName, AnomalyCounts> {
+    return this.#counts
+  }
+
+  get hasErrors(): boolean {
+    return [...this.#counts.values()].some(({ errors }) => errors > 0)
+  }
+
+  add(report: AnomalyReport, exemption?: AnomalyExemption): void {
+    const isAllowed = this.#isAllowed(report.name, exemption)
+    const count = this.#counts.get(report.name) ?? { errors: 0, allowed: 0 }
+    this.#counts.set(report.name, count)
+    const kept = isAllowed ? ++count.allowed : ++count.errors
+    if (kept <= this.#keptPerCheckMax) this.#anomalies.push(classifyAnomaly(report, isAllowed))
+  }
+
+  #isAllowed(name: CheckName, exemption: AnomalyExemption | undefined): boolean {
+    if (this.#alwaysErrorChecks.has(name)) return false
+    return (
+      this.#toleratedChecks.has(name) ||
+      (exemption !== undefined && EXEMPTED_CHECKS[exemption].includes(name))
+    )
+  }
 }
 
 /** Joins the first items of a list of `count` items, as in "a, b and 3 more". */

@@ -1,24 +1,28 @@
 // The checks of Jepsen's Kafka workload (jepsen-io/jepsen, tests/kafka.clj). The simulator, the chaos command and `vltava verify`
 // share them.
 // A history lists what test clients did and observed. The checks look in it for anomalies, such as lost, duplicated or reordered records.
-
-import type { CheckName, ClassifiedAnomaly, EmitAnomaly } from './anomaly.ts'
-import { AnomalyCollector, type AnomalyCounts, type AnomalyToleranceRules } from './anomaly-collector.ts'
-import { checkConsumeCounts } from './check-consume-counts.ts'
+import {
+  AnomalyCollector,
+  type AnomalyCounts,
+  type AnomalyToleranceRules,
+  type CheckName,
+  type ClassifiedAnomaly,
+  type EmitAnomaly,
+} from './anomaly.ts'
 import { checkCycles } from './check-cycles.ts'
 import { checkLag } from './check-lag.ts'
-import { checkLostWrites, checkUnreadValues } from './check-losses.ts'
-import { checkOrderBetweenPolls, checkOrderWithinPolls } from './check-poll-order.ts'
-import { checkSendOrder } from './check-send-order.ts'
+import { checkOrderBetweenPolls, checkOrderWithinPolls, checkSendOrder } from './check-order.ts'
 import {
+  checkConsumeCounts,
   checkDuplicates,
+  checkLostWrites,
   checkOneValuePerOffset,
   checkPrecommittedReads,
   checkReadsWereSent,
+  checkUnreadValues,
 } from './check-values.ts'
 import type { HistoryEvent, TopicPartitionKey } from './history.ts'
-import { type HistoryIndex, indexHistory } from './history-index.ts'
-import { type RecordKeyOf, SupersededRecords } from './superseded.ts'
+import { type HistoryIndex, indexHistory, LogCleanup, type RecordKeyOf } from './history-index.ts'
 
 export interface CheckOptions extends AnomalyToleranceRules {
   /**
@@ -78,15 +82,14 @@ export function checkHistory(events: readonly HistoryEvent[], options: CheckOpti
   const emit: EmitAnomaly = (report, exemption) => collector.add(report, exemption)
   checkOneValuePerOffset(history, emit)
   checkReadsWereSent(history, emit)
-  const logStarts = options.logStartOffsets ?? new Map<TopicPartitionKey, number>()
-  const superseded = new SupersededRecords(history, options.recordKeyOf ?? null, logStarts)
-  const lost = checkLostWrites(history, { logStarts, superseded }, emit)
+  const cleanup = new LogCleanup(history, options.recordKeyOf ?? null, options.logStartOffsets ?? new Map())
+  const lost = checkLostWrites(history, cleanup, emit)
   checkDuplicates(history, emit)
-  checkOrderWithinPolls(history, superseded, emit)
-  checkOrderBetweenPolls(history, superseded, emit)
-  checkSendOrder(history, { logStarts, superseded }, emit)
+  checkOrderWithinPolls(history, cleanup, emit)
+  checkOrderBetweenPolls(history, cleanup, emit)
+  checkSendOrder(history, cleanup, emit)
   checkPrecommittedReads(history, emit)
-  const unread = checkUnreadValues(history, { lost, logStarts, superseded }, emit)
+  const unread = checkUnreadValues(history, cleanup, lost, emit)
   checkCycles(history, options.wwEdges ?? false, emit)
   const worstLagMs = checkLag(history, options.finalLagMaxMs ?? null, emit)
   checkConsumeCounts(history, emit)

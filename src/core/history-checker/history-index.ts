@@ -1,17 +1,18 @@
 // Turns a history, the list of what test clients did and observed, into the form that all checks share. The first pass pairs each
 // operation's invocation with its outcome: `ok`, `fail`, or `info` for an unknown one. The second pass reconstructs the log of each
-// partition from the offsets that were acknowledged or read.
+// partition from the offsets that were acknowledged or read. Each value is sent to a partition only once, so it identifies its record. The
+// *rank* of an offset is its index among all offsets that were observed in the partition.
+import { assert } from '../../base/assert.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { formatHistoryValue } from './anomaly.ts'
-import { EventOrderValidator } from './event-order-validator.ts'
-import type {
-  HistoryEvent,
-  HistoryOperation,
-  HistoryValue,
-  SeenRecord,
-  TopicPartitionKey,
+import {
+  EventOrderValidator,
+  formatHistoryValue,
+  type HistoryEvent,
+  type HistoryOperation,
+  type HistoryValue,
+  type SeenRecord,
+  type TopicPartitionKey,
 } from './history.ts'
-import { VersionOrder } from './version-order.ts'
 
 /** The log of one partition, reconstructed from the history. */
 export interface ObservedLog {
@@ -179,4 +180,202 @@ function addWriter(log: ObservedLog, value: HistoryValue, operation: IndexedOper
     )
   }
   log.writerByValue.set(value, operation)
+}
+
+/** A value at an offset, and the event that first observed it. */
+export interface ObservedValue {
+  readonly value: HistoryValue
+  readonly event: number
+}
+
+interface OffsetObservations extends ObservedValue {
+  /** Other values seen at this offset, with their event indexes; null in a correct log. */
+  conflictingValues: Map<HistoryValue, number> | null
+}
+
+/**
+ * CHK-1: the log of one partition, rebuilt from acknowledgements and reads (Jepsen: version order). Offsets may have gaps (control batches,
+ * compaction), so checks compare ranks.
+ */
+class VersionOrder {
+  readonly #observationsByOffset = new Map<number, OffsetObservations>()
+  #offsets: readonly number[] = []
+  readonly #rankByOffset = new Map<number, number>()
+  readonly #firstRankByValue = new Map<HistoryValue, number>()
+  readonly #ranksByDuplicateValue = new Map<HistoryValue, number[]>()
+
+  observe(offset: number, observation: ObservedValue): void {
+    const slot = this.#observationsByOffset.get(offset)
+    if (slot === undefined) {
+      this.#observationsByOffset.set(offset, { ...observation, conflictingValues: null })
+      return
+    }
+    const { value, event } = observation
+    if (slot.value === value || slot.conflictingValues?.has(value) === true) return
+    slot.conflictingValues ??= new Map()
+    slot.conflictingValues.set(value, event)
+  }
+
+  /** Call it once, after the last `observe` and before any other method. */
+  sortAndRankOffsets(): void {
+    assert(this.#offsets.length === 0, 'an order is sealed once')
+    this.#offsets = [...this.#observationsByOffset.keys()].sort((a, b) => a - b)
+    for (const [rank, offset] of this.#offsets.entries()) {
+      const { value, conflictingValues } = this.#observationsByOffset.get(offset)!
+      this.#rankByOffset.set(offset, rank)
+      this.#recordValueAtRank(value, rank)
+      for (const other of conflictingValues?.keys() ?? []) this.#recordValueAtRank(other, rank)
+    }
+  }
+
+  #recordValueAtRank(value: HistoryValue, rank: number): void {
+    const first = this.#firstRankByValue.get(value)
+    const all = this.#ranksByDuplicateValue.get(value)
+    if (first === undefined) this.#firstRankByValue.set(value, rank)
+    else if (all === undefined) this.#ranksByDuplicateValue.set(value, [first, rank])
+    else all.push(rank)
+  }
+
+  get length(): number {
+    return this.#offsets.length
+  }
+
+  offsetAt(rank: number): number {
+    return this.#offsets[rank]!
+  }
+
+  rankOf(offset: number): number | undefined {
+    return this.#rankByOffset.get(offset)
+  }
+
+  /** All values observed at the offset with this rank. More than one is an anomaly. */
+  valuesAt(rank: number): readonly ObservedValue[] {
+    const { value, event, conflictingValues } = this.#observationsByOffset.get(this.#offsets[rank]!)!
+    return [
+      { value, event },
+      ...[...(conflictingValues ?? [])].map(([other, seenBy]) => ({ value: other, event: seenBy })),
+    ]
+  }
+
+  /** The history index of the event that first observed `value` at this rank. The value must have been observed there. */
+  firstObservingEventIndex(value: HistoryValue, rank: number): number {
+    const slot = this.#observationsByOffset.get(this.#offsets[rank]!)!
+    return slot.value === value ? slot.event : slot.conflictingValues!.get(value)!
+  }
+
+  valueAt(rank: number): HistoryValue {
+    return this.#observationsByOffset.get(this.#offsets[rank]!)!.value
+  }
+
+  *ranksWithConflictingValues(): Generator<number> {
+    for (const [rank, offset] of this.#offsets.entries()) {
+      if (this.#observationsByOffset.get(offset)!.conflictingValues !== null) yield rank
+    }
+  }
+
+  /** The distinct values, ordered by the lowest offset of each. */
+  values(): Iterable<HistoryValue> {
+    return this.#firstRankByValue.keys()
+  }
+
+  /** Maps each value that appears at several offsets to the ranks of those offsets. */
+  get duplicates(): ReadonlyMap<HistoryValue, readonly number[]> {
+    return this.#ranksByDuplicateValue
+  }
+
+  firstRankOf(value: HistoryValue): number | undefined {
+    return this.#firstRankByValue.get(value)
+  }
+
+  lastRankOf(value: HistoryValue): number | undefined {
+    return this.#ranksByDuplicateValue.get(value)?.at(-1) ?? this.#firstRankByValue.get(value)
+  }
+}
+
+/** Returns the key of the record with this value; null for records without a key, which compaction keeps. */
+export type RecordKeyOf = (value: HistoryValue) => string | null
+
+/**
+ * Tells which records retention or compaction may have removed, so that the checks do not report them as lost. A record is *superseded*
+ * once a later one has the same key.
+ */
+export class LogCleanup {
+  readonly #recordKeyOf: RecordKeyOf | null
+  readonly #logStarts: ReadonlyMap<TopicPartitionKey, number>
+  /** For each partition and record key, the highest rank that the key may have had. */
+  readonly #lastOffsetRankByKey = new Map<ObservedLog, ReadonlyMap<string, number>>()
+
+  /** @param recordKeyOf returns the record key of a value; null if no topic is compacted */
+  constructor(
+    { logsByPartition }: HistoryIndex,
+    recordKeyOf: RecordKeyOf | null,
+    logStarts: ReadonlyMap<TopicPartitionKey, number>,
+  ) {
+    this.#recordKeyOf = recordKeyOf
+    this.#logStarts = logStarts
+    if (recordKeyOf === null) return
+    for (const log of logsByPartition.values()) {
+      const last = new Map<string, number>()
+      const track = (value: HistoryValue, rank: number): void => {
+        const recordKey = recordKeyOf(value)
+        if (recordKey !== null) last.set(recordKey, Math.max(rank, last.get(recordKey) ?? -1))
+      }
+      for (const value of log.successfullyReadValues) track(value, log.order.lastRankOf(value)!)
+      visitRecordsBelowLogStart(log, this.#startOf(log), track)
+      this.#lastOffsetRankByKey.set(log, last)
+    }
+  }
+
+  /** Whether retention or compaction may have removed the record, so that its absence is no loss. */
+  mayHaveRemoved(log: ObservedLog, value: HistoryValue): boolean {
+    const rank = log.order.lastRankOf(value)
+    if (rank === undefined) return false
+    return log.order.offsetAt(rank) < this.#startOf(log) || this.#isSupersededAt(log, value, rank)
+  }
+
+  /**
+   * Whether the first known copy of a value may come from a retry. That is possible if the send was not acknowledged, and deletion
+   * or compaction may have removed the original before it was read.
+   */
+  mayBeRetryDuplicate({ log, value, offset }: PartitionWrite): boolean {
+    return offset === null && (this.#startOf(log) > 0 || (this.#recordKeyOf?.(value) ?? null) !== null)
+  }
+
+  /** Whether compaction may have removed every record strictly between two ranks. */
+  areAllSupersededBetween(log: ObservedLog, lowRank: number, highRank: number): boolean {
+    if (this.#recordKeyOf === null) return false
+    for (let rank = lowRank + 1; rank < highRank; rank++)
+      if (!log.order.valuesAt(rank).every(({ value }) => this.#isSupersededAt(log, value, rank))) return false
+    return true
+  }
+
+  #startOf({ key }: ObservedLog): number {
+    return this.#logStarts.get(key) ?? 0
+  }
+
+  /** Whether a later record has the same key. The last copy of a value supersedes its earlier copies. */
+  #isSupersededAt(log: ObservedLog, value: HistoryValue, rank: number): boolean {
+    const recordKey = this.#recordKeyOf?.(value) ?? null
+    return recordKey !== null && (this.#lastOffsetRankByKey.get(log)!.get(recordKey) ?? -1) > rank
+  }
+}
+
+/**
+ * Visits the deleted records below the log start offset, which may have superseded earlier ones even if no client read them. A value that
+ * was neither acknowledged nor read has no known rank, so it counts as the last deleted record.
+ */
+function visitRecordsBelowLogStart(
+  { order, writerByValue }: ObservedLog,
+  logStart: number,
+  track: (value: HistoryValue, rank: number) => void,
+): void {
+  let deleted = 0
+  while (deleted < order.length && order.offsetAt(deleted) < logStart) deleted++
+  if (deleted === 0) return
+  for (const [value, { type }] of writerByValue) {
+    if (type === 'fail') continue
+    // The deleted records have the ranks below `deleted`. Half a rank less than that lies after all of them, and before the first kept one.
+    const rank = order.lastRankOf(value) ?? deleted - 0.5
+    if (rank < deleted) track(value, rank)
+  }
 }

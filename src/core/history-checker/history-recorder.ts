@@ -1,18 +1,23 @@
 // Builds a history: the list of what test clients did and observed, which `checkHistory` checks for lost, duplicated or reordered records.
 // Each operation has one event for its start, and at most one for its outcome.
 import { assert } from '../../base/assert.ts'
-import { EventOrderValidator } from './event-order-validator.ts'
-import type { HistoryEvent, HistoryEventType, HistoryOperation } from './history.ts'
+import {
+  EventOrderValidator,
+  type HistoryEvent,
+  type HistoryEventType,
+  type HistoryOperation,
+  type TopicPartitionKey,
+} from './history.ts'
 
 /** The event that started an operation; pass it to `complete` when the operation ends. */
 export type Invocation = HistoryEvent & { readonly type: 'invoke' }
 
-export interface HistoryRecorderOptions {
+interface HistoryRecorderOptions {
   /** Called with each event as it is recorded, for example to write it to a file. */
   readonly onEvent?: (event: HistoryEvent) => void
 }
 
-export interface NewInvocation {
+interface NewInvocation {
   readonly process: number
   /** The invocation time; not earlier than the previous event. */
   readonly timeMs: number
@@ -91,5 +96,40 @@ export class HistoryRecorder {
     this.#events.push(event)
     this.#onEvent(event)
     return event
+  }
+}
+
+/** Tracks the largest acknowledged or read offset of each partition, which a consumer must reach to have seen everything. */
+export class LargestOffsets {
+  readonly #largestByPartition = new Map<TopicPartitionKey, number>()
+  #processedEventCount = 0
+
+  /** The largest offset by partition; -1 for a partition that was used but has no known offset. */
+  get byPartition(): ReadonlyMap<TopicPartitionKey, number> {
+    return this.#largestByPartition
+  }
+
+  update(events: readonly HistoryEvent[]): void {
+    for (; this.#processedEventCount < events.length; this.#processedEventCount++)
+      this.#processEvent(events[this.#processedEventCount]!)
+  }
+
+  #processEvent({ operation }: HistoryEvent): void {
+    if (!('steps' in operation)) return
+    for (const step of operation.steps) {
+      // A step is `['send', partition, value, offset]`, whose offset may be unknown, or `['poll', records]`, with the records by partition.
+      if (step[0] === 'send') {
+        this.#observeOffset(step[1], step[3] ?? -1)
+        continue
+      }
+      for (const [key, records] of Object.entries(step[1] ?? {})) {
+        for (const [offset] of records) this.#observeOffset(key, offset)
+      }
+    }
+  }
+
+  #observeOffset(key: TopicPartitionKey, offset: number): void {
+    const before = this.#largestByPartition.get(key)
+    if (before === undefined || offset > before) this.#largestByPartition.set(key, offset)
   }
 }

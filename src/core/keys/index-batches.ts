@@ -3,7 +3,6 @@
 // A record gets an entry for its key. The first record of an item, which is the batch of one `append`, also gets an entry for the item's
 // id, and one for its send id if it has one. A send id tells the retry of a send from a later send that uses the same id again. An erasure
 // marker has a key and an id but no send id, and gets two further entries by which erasures are found.
-
 import { fromByteString } from '../../base/byte-string.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
@@ -19,8 +18,12 @@ import {
   recordsCountOf,
 } from '../../formats/record/batch-format.ts'
 import { isErasureMarker } from '../../formats/record/erasure-marker.ts'
+import { partitionForKey } from '../../formats/record/key-partition.ts'
 import { RecordCursor } from '../../formats/record/record-cursor.ts'
+import type { KeyPartition } from '../../formats/record/record-rules.ts'
 import { readVarint } from '../../formats/record/varint.ts'
+import type { Offset } from '../../model/ids.ts'
+import type { MisplacedKey } from '../../model/key-check.ts'
 import { ID_HEADER, JOB_HEADER } from '../../model/keys.ts'
 import { SEND_ID_HEADER } from '../../model/queues/jobs.ts'
 import { keySlice } from '../log/compaction.ts'
@@ -28,17 +31,19 @@ import {
   ANY_ERASURE,
   erasureHash,
   type KeyHasher,
+  NO_EXTENT,
+  packExtent,
   sliceOf,
   TOMBSTONE_FLAG,
   TRANSACTIONAL_FLAG,
 } from './key-entry.ts'
 import type { KeyTail } from './key-tail.ts'
-import { NO_EXTENT, packExtent } from './record-extent.ts'
 
-/** One call stops after this many uncompressed bytes, so that it blocks the event loop only briefly. */
-const STEP_MAX_BYTES = 4 * 1024 * 1024
+const ID_HEADER_BYTES = fromByteString(ID_HEADER)
+const JOB_HEADER_BYTES = fromByteString(JOB_HEADER)
+const SEND_ID_HEADER_BYTES = fromByteString(SEND_ID_HEADER)
 
-export interface IndexTarget {
+interface IndexTarget {
   readonly tail: KeyTail
   readonly hasher: KeyHasher
   readonly cpu: ChecksumsAndCodecs
@@ -64,61 +69,6 @@ export function indexBatches(batches: Uint8Array, target: IndexTarget): void {
     }
     tail.endOffset = nextOffsetOf(batches, at)
   }
-}
-
-/** Whether the entries of one more record fit into the tail. A record has at most four, as an erasure marker does. */
-export function hasSpace({ tail, entriesMax }: Pick<IndexTarget, 'tail' | 'entriesMax'>): boolean {
-  return tail.count + 4 <= entriesMax
-}
-
-/**
- * The id of the cursor's record if that record begins an item; otherwise null. A copy that a mirror or a replay has produced may have the
- * id's header, but is no item, and so has no id (KEY-15).
- */
-export function itemIdOf(batch: Uint8Array, cursor: RecordCursor): Uint8Array | null {
-  const isItem =
-    cursor.headersCount > 0 &&
-    cursor.offset === baseOffsetOf(batch, 0) &&
-    isLogAppendTime(batch, 0) &&
-    producerIdOf(batch, 0) < 0
-  return isItem ? idHeaderOf(cursor) : null
-}
-
-const ID_HEADER_BYTES = fromByteString(ID_HEADER)
-const JOB_HEADER_BYTES = fromByteString(JOB_HEADER)
-const SEND_ID_HEADER_BYTES = fromByteString(SEND_ID_HEADER)
-
-/** The send id of a record that has an id; null if it has none. */
-export function sendIdHeaderOf(cursor: RecordCursor): Uint8Array | null {
-  return cursor.headersCount > 1 ? lastHeaderValue(cursor, SEND_ID_HEADER_BYTES) : null
-}
-
-export function idHeaderOf(cursor: RecordCursor): Uint8Array | null {
-  return lastHeaderValue(cursor, ID_HEADER_BYTES)
-}
-
-/** Whether a valid, uncompressed batch has the result or the progress of a job. */
-export function isJobBatch(batch: Uint8Array): boolean {
-  const cursor = new RecordCursor(batch)
-  return cursor.next() && lastHeaderValue(cursor, JOB_HEADER_BYTES) !== null
-}
-
-/** The value of the record's last header with this name. Unlike `cursor.headers`, it decodes no names. */
-function lastHeaderValue(cursor: RecordCursor, name: Uint8Array): Uint8Array | null {
-  const { bytes, recordEnd } = cursor
-  const field = { position: cursor.valuePosition + Math.max(0, cursor.valueBytes), value: 0 }
-  let value: Uint8Array | null = null
-  readVarint(bytes, field, recordEnd)
-  for (let i = 0; i < cursor.headersCount; i++) {
-    readVarint(bytes, field, recordEnd)
-    let matches = field.value === name.length
-    for (let at = 0; matches && at < name.length; at++) matches = bytes[field.position + at] === name[at]
-    field.position += field.value
-    readVarint(bytes, field, recordEnd)
-    if (matches) value = field.value < 0 ? null : bytes.subarray(field.position, field.position + field.value)
-    field.position += Math.max(0, field.value)
-  }
-  return value
 }
 
 /** @returns whether it reached the end of the batch */
@@ -160,4 +110,91 @@ function indexRecords(batch: Uint8Array, cursor: RecordCursor, target: IndexTarg
     if (isErasure && key !== null) for (const hash of [erasureHash(key), ANY_ERASURE]) tail.add(hash, entry)
   }
   return true
+}
+
+/** Whether the entries of one more record fit into the tail. A record has at most four, as an erasure marker does. */
+export function hasSpace({ tail, entriesMax }: Pick<IndexTarget, 'tail' | 'entriesMax'>): boolean {
+  return tail.count + 4 <= entriesMax
+}
+
+/**
+ * The id of the cursor's record if that record begins an item; otherwise null. A copy that a mirror or a replay has produced may have the
+ * id's header, but is no item, and so has no id (KEY-15).
+ */
+export function itemIdOf(batch: Uint8Array, cursor: RecordCursor): Uint8Array | null {
+  const isItem =
+    cursor.headersCount > 0 &&
+    cursor.offset === baseOffsetOf(batch, 0) &&
+    isLogAppendTime(batch, 0) &&
+    producerIdOf(batch, 0) < 0
+  return isItem ? idHeaderOf(cursor) : null
+}
+
+/** The send id of a record that has an id; null if it has none. */
+export function sendIdHeaderOf(cursor: RecordCursor): Uint8Array | null {
+  return cursor.headersCount > 1 ? lastHeaderValue(cursor, SEND_ID_HEADER_BYTES) : null
+}
+
+export function idHeaderOf(cursor: RecordCursor): Uint8Array | null {
+  return lastHeaderValue(cursor, ID_HEADER_BYTES)
+}
+
+/** Whether a valid, uncompressed batch has the result or the progress of a job. */
+export function isJobBatch(batch: Uint8Array): boolean {
+  const cursor = new RecordCursor(batch)
+  return cursor.next() && lastHeaderValue(cursor, JOB_HEADER_BYTES) !== null
+}
+
+/** The value of the record's last header with this name. Unlike `cursor.headers`, it decodes no names. */
+function lastHeaderValue(cursor: RecordCursor, name: Uint8Array): Uint8Array | null {
+  const { bytes, recordEnd } = cursor
+  const field = { position: cursor.valuePosition + Math.max(0, cursor.valueBytes), value: 0 }
+  let value: Uint8Array | null = null
+  readVarint(bytes, field, recordEnd)
+  for (let i = 0; i < cursor.headersCount; i++) {
+    readVarint(bytes, field, recordEnd)
+    let matches = field.value === name.length
+    for (let at = 0; matches && at < name.length; at++) matches = bytes[field.position + at] === name[at]
+    field.position += field.value
+    readVarint(bytes, field, recordEnd)
+    if (matches) value = field.value < 0 ? null : bytes.subarray(field.position, field.position + field.value)
+    field.position += Math.max(0, field.value)
+  }
+  return value
+}
+
+/** One call stops after this many uncompressed bytes, so that it blocks the event loop only briefly. */
+const STEP_MAX_BYTES = 4 * 1024 * 1024
+
+/**
+ * Checks that each record of a partition is in the partition that the default partitioner chooses for its key. A key index looks for a key
+ * only in that partition, so an existing topic is checked before it gets one (ADR 102).
+ *
+ * Returns the first record from `startOffset` on whose key belongs in another partition, or else the offset at which to continue. Records
+ * of transactions count whatever their outcome, which an open one does not have yet.
+ * @throws VltavaError if a batch cannot be decoded
+ */
+export function findMisplacedKey(
+  parts: readonly Uint8Array[],
+  startOffset: Offset,
+  { partition, partitionsCount }: KeyPartition,
+  cpu: ChecksumsAndCodecs,
+): MisplacedKey | Offset {
+  let nextOffset = startOffset
+  let stepBytes = 0
+  for (const batches of parts)
+    for (let at = 0; at < batches.length && stepBytes < STEP_MAX_BYTES; at += batchSizeOf(batches, at)) {
+      nextOffset = nextOffsetOf(batches, at)
+      if (isControl(batches, at) || recordsCountOf(batches, at) === 0) continue
+      const batch = batches.subarray(at, at + batchSizeOf(batches, at))
+      const cursor = new RecordCursor(batch, decompressRecords(batch, cpu))
+      stepBytes += cursor.bytes.length
+      while (cursor.next()) {
+        const key = cursor.key()
+        if (key === null || cursor.offset < startOffset) continue
+        const expectedPartition = partitionForKey(key, partitionsCount)
+        if (expectedPartition !== partition) return { partition, offset: cursor.offset, expectedPartition }
+      }
+    }
+  return nextOffset
 }

@@ -3,10 +3,12 @@
 //   0, 1  64 bits of the hash
 //   2     8 more bits of the hash, and the upper 24 bits of the offset
 //   3     the lower 29 bits of the offset, and 3 bits of flags
-//   4, 5  the record's extent in its batch and its checksum (record-extent.ts), or 0
+//   4, 5  the record's extent in its batch and its checksum, or 0
 //
 // So comparing the first four words orders entries by hash, and then by offset.
-
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import { HEADER_BYTES } from '../../formats/record/batch-format.ts'
+import { readVarint } from '../../formats/record/varint.ts'
 import type { Offset } from '../../model/ids.ts'
 import { halfSipHash, type KeySlice } from '../log/key-map.ts'
 
@@ -29,12 +31,6 @@ export interface KeyEntry {
   readonly flags: number
   readonly extent: number
   readonly checksum: number
-}
-
-export interface OffsetRange {
-  readonly startOffset: Offset
-  /** Exclusive. */
-  readonly endOffset: Offset
 }
 
 export interface KeyHasher {
@@ -113,4 +109,47 @@ export function compareEntries(a: Int32Array, atA: number, b: Int32Array, atB: n
     (a[atA + 2]! >>> 0) - (b[atB + 2]! >>> 0) ||
     (a[atA + 3]! >>> 0) - (b[atB + 3]! >>> 0)
   )
+}
+
+/** Stands in for the extent of a record that can be read only together with its batch. */
+export const NO_EXTENT = 0
+
+const LENGTH_BITS = 9
+const LENGTH_UNIT_BYTES = 64
+
+/**
+ * A record's *extent* lets a lookup read it without its batch, which may be a thousand times larger. It has 23 bits for the position in the
+ * batch, and 9 for the length, rounded up.
+ *
+ * The batch's checksum cannot verify a part of the batch, so the entry also has a checksum over the batch header and the record. That
+ * checksum stops matching when compaction rewrites the batch.
+ */
+export function packExtent(position: number, sizeBytes: number): number {
+  const units = Math.ceil(sizeBytes / LENGTH_UNIT_BYTES)
+  return units < 1 << LENGTH_BITS && position < 1 << (32 - LENGTH_BITS)
+    ? (position << LENGTH_BITS) | units
+    : NO_EXTENT
+}
+
+export function extentPosition(extent: number): number {
+  return extent >>> LENGTH_BITS
+}
+
+export function extentMaxBytes(extent: number): number {
+  return (extent & ((1 << LENGTH_BITS) - 1)) * LENGTH_UNIT_BYTES
+}
+
+/**
+ * Takes a batch header followed by the bytes of an extent, which can reach beyond the record. Returns the header and the record alone, or
+ * null if they do not have the checksum.
+ */
+export function verifyExtent(
+  bytes: Uint8Array,
+  checksum: number,
+  cpu: ChecksumsAndCodecs,
+): Uint8Array | null {
+  const length = { position: HEADER_BYTES, value: 0 }
+  if (!readVarint(bytes, length, bytes.length) || length.value <= 0) return null
+  const cut = bytes.subarray(0, length.position + length.value)
+  return (cpu.crc32c(cut) | 0) === checksum ? cut : null
 }

@@ -1,17 +1,18 @@
 // The tail of a key index: its newest entries, which are in memory and not yet in a run (a sorted file). An entry says at which offset the
 // hash of a key or an id occurs in the log. The entries are in offset order, with a chained hash table over them.
 import type { Offset } from '../../model/ids.ts'
+import type { OffsetRange } from '../../model/object-storage/offset-ranges.ts'
 import {
+  compareEntries,
   compareToHash,
+  copyEntry,
   ENTRY_WORDS,
   type KeyEntry,
   type KeyHash,
-  type OffsetRange,
   offsetAt,
   readEntry,
   writeEntry,
 } from './key-entry.ts'
-import { sortEntries } from './sort-entries.ts'
 
 /** The memory for one entry, its link in the chain, and its bucket. */
 export const TAIL_BYTES_PER_ENTRY = 4 * (ENTRY_WORDS + 2)
@@ -115,5 +116,62 @@ export class KeyTail implements OffsetRange {
     const bucket = this.#words[i * ENTRY_WORDS + 1]! & (this.#buckets.length - 1)
     this.#links[i] = this.#buckets[bucket]!
     this.#buckets[bucket] = i
+  }
+}
+
+/**
+ * If insertion moves an entry further than this, its bucket has a key with many records. Insertion could then take quadratic time, so the
+ * bucket gets a general sort instead.
+ */
+const INSERTION_DISTANCE_MAX = 32
+
+/**
+ * Returns a copy of the first `count` entries, sorted by hash, and then by offset, in about linear time. It distributes them into buckets
+ * by the top bits of their hashes, and sorts each bucket by insertion. Hashes are uniform, so each bucket has few keys.
+ */
+function sortEntries(words: Int32Array, count: number): Int32Array {
+  // A bucket is chosen by as many top bits of the hash as `count` has binary digits, so there are one to two buckets for each entry.
+  const shift = Math.clz32(count | 1)
+  const bounds = bucketStarts(words, count, shift)
+  const order = distribute(words, count, shift, bounds)
+  const sorted = new Int32Array(count * ENTRY_WORDS)
+  for (let bucket = 0, start = 0; start < count; start = bounds[bucket++]!) {
+    const end = bounds[bucket]!
+    if (end - start > 1) sortBucket(words, order, start, end)
+    for (let i = start; i < end; i++) copyEntry(words, order[i]!, sorted, i * ENTRY_WORDS)
+  }
+  return sorted
+}
+
+/** Flips the sign bit, so that negative words come first. */
+function bucketOf(word: number, shift: number): number {
+  return (word ^ (1 << 31)) >>> shift
+}
+
+function bucketStarts(words: Int32Array, count: number, shift: number): Int32Array {
+  const starts = new Int32Array((1 << (32 - shift)) + 1)
+  for (let i = 0; i < count; i++) starts[bucketOf(words[i * ENTRY_WORDS]!, shift) + 1]!++
+  for (let bucket = 1; bucket < starts.length; bucket++) starts[bucket]! += starts[bucket - 1]!
+  return starts
+}
+
+/** Returns the positions of the entries, by bucket. It moves each bound from the start of its bucket to the end. */
+function distribute(words: Int32Array, count: number, shift: number, bounds: Int32Array): Int32Array {
+  const order = new Int32Array(count)
+  for (let at = 0; at < count * ENTRY_WORDS; at += ENTRY_WORDS)
+    order[bounds[bucketOf(words[at]!, shift)]!++] = at
+  return order
+}
+
+function sortBucket(words: Int32Array, order: Int32Array, start: number, end: number): void {
+  for (let i = start + 1; i < end; i++) {
+    const at = order[i]!
+    let to = i
+    for (; to > start && compareEntries(words, order[to - 1]!, words, at) > 0; to--)
+      order[to] = order[to - 1]!
+    order[to] = at
+    if (i - to <= INSERTION_DISTANCE_MAX) continue
+    order.subarray(start, end).sort((a, b) => compareEntries(words, a, words, b))
+    return
   }
 }

@@ -1,7 +1,8 @@
-// Decides whether a broker's wall clock can be trusted for time-based retention. A machine that boots in the year 2100 must not
-// delete everything (STO-25). Three checks apply: a majority of the controllers must report the same time, the monotonic clock
-// reveals jumps, and the latest records give the producers' approximate time. The last two help when all controllers run on one
-// machine.
+// Decides whether a broker's wall clock can be trusted for time-based retention. A machine that boots in the year 2100 must not delete
+// everything (STO-25). Three checks apply: a majority of the controllers must report the same time, the monotonic clock reveals jumps, and
+// the latest records give the producers' approximate time. The last two help when all controllers run on one machine.
+//
+// Timers rely on the controllers' clocks too, through `quorumTimeBounds`.
 import type { NodeId } from '../../model/ids.ts'
 
 /** How far the clock may be ahead of the newest record on this broker, which may have been down or idle. */
@@ -100,4 +101,33 @@ function compareWithVoterClock(
   const aheadMinMs = now.wallMs - (response.wallMs + now.monotonicMs - response.requestedAtMs)
   if (aheadMinMs >= -CLOCK_SKEW_MAX_MS && aheadMaxMs <= CLOCK_SKEW_MAX_MS) return 'agrees'
   return aheadMinMs > CLOCK_SKEW_MAX_MS || aheadMaxMs < -CLOCK_SKEW_MAX_MS ? 'differs' : 'inconclusive'
+}
+
+/** Each bound is an offset. Add it to the local monotonic time to get a wall time. */
+export interface TimeBounds {
+  /** A majority of the controllers shows at least this time. */
+  readonly lowerOffsetMs: number
+  /** A majority of the controllers shows at most this time. */
+  readonly upperOffsetMs: number
+}
+
+/**
+ * Bounds the time that a majority of the controllers shows, so that no single wrong clock makes a timer early.
+ * @returns null unless a majority has responded, and agrees.
+ */
+export function quorumTimeBounds(voters: readonly VoterWallClockReply[]): TimeBounds | null {
+  const lower: number[] = []
+  const upper: number[] = []
+  for (const { response } of voters) {
+    if (response === null) continue
+    // The controller read its clock at some moment between the request and the response, which gives the two bounds of its offset.
+    lower.push(response.wallMs - response.respondedAtMs)
+    upper.push(response.wallMs - response.requestedAtMs)
+  }
+  // Of three voters, for example, two show at least the second highest lower bound, and two at most the second lowest upper bound.
+  const lastOfMajority = voters.length >> 1
+  const lowerOffsetMs = lower.sort((a, b) => b - a)[lastOfMajority]
+  const upperOffsetMs = upper.sort((a, b) => a - b)[lastOfMajority]
+  if (lowerOffsetMs === undefined || upperOffsetMs === undefined) return null
+  return upperOffsetMs - lowerOffsetMs <= CLOCK_SKEW_MAX_MS ? { lowerOffsetMs, upperOffsetMs } : null
 }

@@ -4,12 +4,16 @@
 // up to there, in steps. The objects below the last stable offset are the stable prefix, which can be shared with tiering and with later
 // backups. Meanwhile retention, compaction or an unclean election can change the log. If the log no longer has what it had at the cut, the
 // backup must take a new cut.
-
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import { writeBaseOffsetAndEpoch } from '../../formats/record/batch-format.ts'
+import { buildMarker } from '../../formats/record/transaction-marker.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { PartitionCut, StablePrefix } from '../../model/object-storage/backup-partition.ts'
 import type { OffsetRange } from '../../model/object-storage/offset-ranges.ts'
 import { emptyRange, type RemoteRange } from '../../model/object-storage/remote-log.ts'
+import type { AbortedTransaction } from '../log/aborted-transactions.ts'
 import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
+import { TransactionScan } from '../log/transaction-state.ts'
 
 /** The log of a leader that knows its high watermark. It need not be the leader that noted the cut. */
 export interface BackupLogView {
@@ -24,7 +28,7 @@ export interface BackupLogView {
   readonly erasedBelow?: Offset
 }
 
-export type BackupStepPlan =
+type BackupStepPlan =
   /**
    * `extend`: upload towards the cut's last stable offset. `finish`: upload the rest, if there is any. `cut-again`: the cut can no longer
    * be completed.
@@ -143,4 +147,46 @@ function isReusable(prefix: StablePrefix, cut: PartitionCut, log: BackupLogView)
  */
 function hasRecordsOf(end: Pick<PartitionCut, 'highWatermark' | 'lastEpoch'>, log: BackupLogView): boolean {
   return end.highWatermark <= log.highWatermark && log.epochs.epochAt(end.highWatermark - 1) === end.lastEpoch
+}
+
+interface ClosedTail {
+  /** One batch for each offset from the high watermark on. */
+  readonly markers: readonly Uint8Array[]
+  /** In the order of their markers, including the added ones. */
+  readonly aborted: readonly AbortedTransaction[]
+}
+
+/**
+ * Closes the transactions at the end of a partition's backup. The tail of a backup is the part between the cut's last stable offset and its
+ * high watermark, where transactions may still be open. Each one that was open at the cut gets an abort marker after the tail, whatever
+ * became of it in the log. So a restored partition has no open transaction.
+ */
+export class BackupTail {
+  readonly #aborted: AbortedTransaction[] = []
+  readonly #scan = new TransactionScan(({ producerId, firstOffset, lastOffset }, isAborted) => {
+    if (isAborted) this.#aborted.push({ producerId, firstOffset, lastOffset })
+  })
+
+  /** Takes all batches up to the high watermark, in order. */
+  add(batches: Uint8Array): void {
+    this.#scan.applyAll(batches, 0)
+  }
+
+  close(
+    cut: Pick<PartitionCut, 'highWatermark' | 'lastEpoch'>,
+    wallMs: number,
+    cpu: ChecksumsAndCodecs,
+  ): ClosedTail {
+    const markers = [...this.#scan.open.values()].map(({ producerId, producerEpoch }, i) => {
+      const marker = buildMarker(
+        { producerId, producerEpoch, commit: false, coordinatorEpoch: 0 },
+        wallMs,
+        cpu,
+      )
+      writeBaseOffsetAndEpoch(marker, 0, { baseOffset: cut.highWatermark + i, leaderEpoch: cut.lastEpoch })
+      return marker
+    })
+    for (const marker of markers) this.add(marker)
+    return { markers, aborted: this.#aborted }
+  }
 }

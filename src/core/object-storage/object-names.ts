@@ -25,7 +25,7 @@ export interface WriterTag {
   readonly writerId?: number
 }
 
-export interface ParsedObjectName extends WriterTag {
+interface ParsedObjectName extends WriterTag {
   readonly baseOffset: Offset
 }
 

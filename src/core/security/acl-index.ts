@@ -4,9 +4,9 @@
 // Operations are bits in a mask. A principal with `=` in it is the subject of a certificate, which ACLs can spell in several ways.
 import { countWhile } from '../../base/count-while.ts'
 import { ACL_WILDCARD, type Acl, type AclResource, ANY_PRINCIPAL } from '../../model/acls.ts'
-import { CACHED_CERT_SUBJECTS_MAX } from '../../model/limits.ts'
+import { isIpRange, networkBits } from '../../model/ip-address.ts'
+import { CACHED_CERT_SUBJECTS_MAX, CACHED_CLIENT_HOSTS_MAX } from '../../model/limits.ts'
 import { PrincipalIndex } from '../../model/principal-matching.ts'
-import { HostRangeIndex } from './host-range-index.ts'
 import {
   impliedOperationBits,
   OPERATION_BITS,
@@ -14,7 +14,7 @@ import {
   patternGrantableOperationBits,
 } from './operations.ts'
 
-export interface Requester {
+interface Requester {
   readonly principal: string
   /** The client's IP address, normalized by `canonicalIp`. */
   readonly host: string
@@ -240,4 +240,81 @@ function addMasks(masks: OperationMasks, added: OperationMasks | undefined, gran
   if (added === undefined) return
   masks.allowed |= added.allowed & grantableBits
   masks.denied |= added.denied
+}
+
+const NO_RANGES: readonly string[] = []
+
+/** Finds the CIDR ranges among the hosts of ACLs that contain a client's address, in a time independent of their number. */
+class HostRangeIndex {
+  // The ranges by their network prefix, as a string of bits. A lookup tries each prefix of the address's bits.
+  readonly #rangesByBits = new Map<string, Set<string>>()
+  readonly #rangesByAddress = new Map<string, readonly string[]>()
+
+  /** Add all hosts before the first lookup. */
+  add(host: string): void {
+    if (!isIpRange(host)) return
+    const bits = networkBits(host)
+    this.#rangesByBits.set(bits, (this.#rangesByBits.get(bits) ?? new Set<string>()).add(host))
+  }
+
+  rangesContaining(address: string): readonly string[] {
+    if (this.#rangesByBits.size === 0) return NO_RANGES
+    let ranges = this.#rangesByAddress.get(address)
+    if (ranges === undefined) {
+      const bits = networkBits(address)
+      const prefixes = Array.from(bits, (_, i) => bits.slice(0, i + 1))
+      ranges = prefixes.flatMap((prefix) => [...(this.#rangesByBits.get(prefix) ?? [])])
+      if (this.#rangesByAddress.size >= CACHED_CLIENT_HOSTS_MAX) this.#rangesByAddress.clear()
+      this.#rangesByAddress.set(address, ranges)
+    }
+    return ranges
+  }
+}
+
+export type PrincipalPredicate = (
+  may: (operation: Operation, resource: AclResource, name: string) => boolean,
+) => boolean
+
+/**
+ * A principal may connect from any host, so every allow ACL counts, and a deny ACL only if it applies to all hosts. Two made-up addresses
+ * achieve that: each query comes from REQUESTING_HOST, and each deny ACL for particular hosts is moved to OTHER_HOST.
+ */
+const REQUESTING_HOST = '0.0.0.1'
+const OTHER_HOST = '0.0.0.2'
+
+/**
+ * Answers whether any principal has a given combination of permissions. Records and configs do not say who wrote them. So before the broker
+ * acts on one with its own, higher permissions, it must consider everyone who could have written it.
+ */
+export class AclPrincipals {
+  readonly #index: AclIndex
+  readonly #principals: readonly string[]
+
+  constructor(
+    acls: readonly Acl[],
+    options: {
+      readonly allowsEveryoneIfNoAcl: boolean
+      /** Whether ACLs apply to the principal. The others, such as super users, may do everything anyway, and are not considered. */
+      readonly isRestricted: (principal: string) => boolean
+    },
+  ) {
+    const hostOf = ({ permission, host }: Acl): string =>
+      permission === 'allow' || host === ACL_WILDCARD ? ACL_WILDCARD : OTHER_HOST
+    this.#index = new AclIndex(
+      acls.map((acl) => ({ ...acl, host: hostOf(acl) })),
+      options,
+    )
+    // The wildcard stands for the principals that no ACL names.
+    this.#principals = [...new Set([ANY_PRINCIPAL, ...acls.map(({ principal }) => principal)])].filter(
+      options.isRestricted,
+    )
+  }
+
+  some(test: PrincipalPredicate): boolean {
+    return this.#principals.some((principal) =>
+      test((operation, resource, name) =>
+        this.#index.allows({ principal, host: REQUESTING_HOST }, operation, resource, name),
+      ),
+    )
+  }
 }

@@ -88,7 +88,7 @@ export function readServerFirst(
   return { nonce, salt: fromBase64(salt!), iterations }
 }
 
-export interface ScramClientFinalMessage {
+interface ScramClientFinalMessage {
   readonly withoutProof: string
   /** The GS2 header, echoed from the client-first message. */
   readonly header: Uint8Array

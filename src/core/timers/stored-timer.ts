@@ -43,7 +43,7 @@ const JOB_STATE_POSITION = 22
 /** In the JSON array that defines a schedule. */
 const USER_STAMP_INDEX = 6
 
-export interface StoredJob {
+interface StoredJob {
   /** `pending`, `cancelled`, or `publishing`, in which case the job's record may be in the target topic already. */
   readonly state: (typeof JOB_TIMER_STATES)[number]
   /**
@@ -53,14 +53,14 @@ export interface StoredJob {
   readonly freeBelow: Offset
 }
 
-export interface StoredSchedule {
+interface StoredSchedule {
   /** Every run of the schedule up to this time was published or skipped. */
   readonly doneUntilMs: number
   /** The result of `encodeSchedule`. The timer of each next run copies it. */
   readonly definition: Uint8Array
 }
 
-/** A point in a cluster's metadata at which the principal of a schedule was a user (schedule-owner.ts). */
+/** A point in a cluster's metadata at which the principal of a schedule was a user (`isOfDeletedUser`). */
 export type UserStamp = readonly [ClusterId, MetadataOffset]
 
 export interface Timer {

@@ -28,11 +28,10 @@ import {
   timerIdValidationError,
 } from '../../model/timers/timer-headers.ts'
 import { isInternalTopicName, topicNameValidationError } from '../../model/topic-name.ts'
-import { quoted, readDueTime } from './due-time.ts'
-import { readSchedule } from './schedule-headers.ts'
-import type { ScheduleProgress } from './schedule-runs.ts'
+import { invalid, type Refusal, refusalBy, type TargetTopic } from './publication.ts'
+import type { ScheduleProgress } from './schedules.ts'
 import { encodeSchedule, storedKeyOf, type Timer, toStoredRecord, type UserStamp } from './stored-timer.ts'
-import { invalid, type Refusal, refusalBy, type TargetTopic } from './target-topic.ts'
+import { type HeaderText, quoted, readDueTime, readSchedule } from './timer-headers.ts'
 import type { TimerKind } from './timer-index.ts'
 
 const CONTROL_HEADERS: ReadonlySet<string> = new Set(Object.values(TIMER_HEADERS))
@@ -167,7 +166,7 @@ class RecordConverter {
     if (conflict !== null) return conflict
     const key = headers.control.get(TIMER_HEADERS.key) ?? null
     const skipIfUnfinished = text(TIMER_HEADERS.unique) !== null
-    const problem = skipIfUnfinished ? uniqueRunsProblem(text, { target, key, schedule }) : null
+    const problem = skipIfUnfinished ? uniqueRunsProblem(text, target, key, schedule) : null
     if (problem !== null) return invalid(problem)
     const timing =
       schedule === null
@@ -224,7 +223,7 @@ class RecordConverter {
     )
   }
 
-  #dueTime(text: (name: string) => string | null): Timing | Refusal {
+  #dueTime(text: HeaderText): Timing | Refusal {
     const dueMs = readDueTime(text(TIMER_HEADERS.deliverAt), text(TIMER_HEADERS.delay), this.#context.nowMs)
     if (typeof dueMs === 'string') return invalid(dueMs)
     if (!this.#context.isTimeConfirmed && text(TIMER_HEADERS.delay) !== null)
@@ -298,12 +297,10 @@ class RecordConverter {
 
 /** Checks a schedule that skips its runs while the last one is unfinished. Returns what is wrong with it, or null. */
 function uniqueRunsProblem(
-  text: (name: string) => string | null,
-  {
-    target,
-    key,
-    schedule,
-  }: { readonly target: Target; readonly key: Uint8Array | null; readonly schedule: TimerSchedule | null },
+  text: HeaderText,
+  target: Target,
+  key: Uint8Array | null,
+  schedule: TimerSchedule | null,
 ): string | null {
   if (schedule === null || text(TIMER_HEADERS.unique) !== 'until-finished')
     return `has ${TIMER_HEADERS.unique}, which needs a schedule and the value until-finished`

@@ -21,11 +21,7 @@ import {
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex, TopicId, TopicName } from '../../model/ids.ts'
 import { TRANSACTION_STATES } from '../../model/transactions/transaction.ts'
-import {
-  EPOCH_BUMP_CAUSES,
-  type TransactionMetadata,
-  type TransactionPartition,
-} from './transaction-metadata.ts'
+import { EPOCH_BUMP_CAUSES, type TransactionMetadata, type TransactionPartition } from './transactional-id.ts'
 
 const KEY_TYPE = 0
 const VALUE_VERSION = 1

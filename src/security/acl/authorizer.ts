@@ -2,8 +2,7 @@
 // the current metadata, and creates the `Permissions` object that checks one request.
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { AuthorizerSettings } from '../../core/metadata/settings/current-settings.ts'
-import { AclIndex } from '../../core/security/acl-index.ts'
-import { AclPrincipals, type PrincipalPredicate } from '../../core/security/acl-principals.ts'
+import { AclIndex, AclPrincipals, type PrincipalPredicate } from '../../core/security/acl-index.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { CACHED_CERT_SUBJECTS_MAX } from '../../model/limits.ts'
 import { type Login, OPERATOR_PRINCIPAL } from '../../model/login.ts'

@@ -3,8 +3,9 @@
 // also has the special rules for the timer topic, and for the transactional ids of timers and of dead-letter replays.
 import { type ClusterImage, EMPTY_IMAGE } from '../../core/metadata/cluster-image.ts'
 import { AclIndex } from '../../core/security/acl-index.ts'
-import { grantedKeys, keyScopesOf } from '../../core/security/key-scopes.ts'
 import {
+  grantedKeys,
+  keyScopesOf,
   OPERATION_BITS,
   OPERATIONS_BY_RESOURCE,
   type Operation,

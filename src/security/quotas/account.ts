@@ -1,8 +1,11 @@
 // A quota account finds the quotas that apply to one client, charges its requests to their token buckets, and says how long it must wait.
 import type { Clock } from '../../base/clock.ts'
-import type { QuotaBudgets } from '../../core/security/quota-budgets.ts'
-import { type ResolvedQuota, resolveQuota } from '../../core/security/quota-shares.ts'
-import type { QuotaUserNameResolver } from '../../core/security/quota-user-name-resolver.ts'
+import {
+  type QuotaBudgets,
+  type QuotaUserNameResolver,
+  type ResolvedQuota,
+  resolveQuota,
+} from '../../core/security/quotas.ts'
 import type { QuotaClass } from '../../io/net/quota-enforcer.ts'
 import { PRINCIPAL_MAX_CHARACTERS } from '../../model/limits.ts'
 import { userNameOf } from '../../model/login.ts'

@@ -4,8 +4,7 @@
 // This class has what all connections of a node share. An account charges one client's usage to the token buckets of its quotas.
 
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import { QuotaBudgets } from '../../core/security/quota-budgets.ts'
-import { QuotaUserNameResolver } from '../../core/security/quota-user-name-resolver.ts'
+import { QuotaBudgets, QuotaUserNameResolver } from '../../core/security/quotas.ts'
 import type { QuotaClass } from '../../io/net/quota-enforcer.ts'
 import { type FetchRequestLimits, QuotaAccount } from './account.ts'
 import { ConnectionLimits, type ConnectionLimitsOptions } from './connection-limits.ts'

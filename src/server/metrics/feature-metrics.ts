@@ -2,7 +2,7 @@
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { TopicCounters } from '../../broker/common/broker-counters.ts'
 import type { TargetCount } from '../../broker/timers/timer-shard.ts'
-import { blockCountOf, blockPosition } from '../../core/keys/run-format.ts'
+import { blockCountOf, blockPosition } from '../../core/keys/runs.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import { countWhere, leaderPartitions, partitionLabels } from './hosted-partitions.ts'
 import { brokerCounter, brokerGauge, type MetricDefinition, topicSumGauge } from './metric-definition.ts'

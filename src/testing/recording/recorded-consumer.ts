@@ -9,8 +9,12 @@ import type { ConsumerRecord } from '../../client/common/records.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'
 import type { ConsumerBatch } from '../../client/consumer/consumer-batch.ts'
 import type { ConsumerOptions } from '../../client/consumer/consumer-options.ts'
-import type { SeenRecord, TopicPartitionKey } from '../../core/history-checker/history.ts'
-import { parseTopicPartitionKey, topicPartitionKey } from '../../core/history-checker/history-key.ts'
+import {
+  parseTopicPartitionKey,
+  type SeenRecord,
+  type TopicPartitionKey,
+  topicPartitionKey,
+} from '../../core/history-checker/history.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import {

@@ -4,8 +4,11 @@ import type { Client } from '../../client/client.ts'
 import type { Receipt } from '../../client/common/records.ts'
 import type { Producer } from '../../client/producer/producer.ts'
 import type { ProducerOptions } from '../../client/producer/producer-options.ts'
-import type { SendMicroOp, TopicPartitionKey } from '../../core/history-checker/history.ts'
-import { parseTopicPartitionKey } from '../../core/history-checker/history-key.ts'
+import {
+  parseTopicPartitionKey,
+  type SendMicroOp,
+  type TopicPartitionKey,
+} from '../../core/history-checker/history.ts'
 import {
   errorOutcome,
   type OperationOutcome,

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { cronTimes } from '../../../src/broker/timers/cron-times.ts'
 import { ScheduleCalculator } from '../../../src/broker/timers/schedule-calculator.ts'
-import { intervalTimes, planRun, planUpsert } from '../../../src/core/timers/schedule-runs.ts'
+import { intervalTimes, planRun, planUpsert } from '../../../src/core/timers/schedules.ts'
 import { findCronMistake } from '../../../src/model/timers/cron-dialects.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { AnomalyReport, CycleEdge } from '../../../src/core/history-checker/anomaly.ts'
-import { checkCycles } from '../../../src/core/history-checker/check-cycles.ts'
+import { checkCycles, strongComponents } from '../../../src/core/history-checker/check-cycles.ts'
 import { checkHistory } from '../../../src/core/history-checker/check-history.ts'
 import type { HistoryEvent, SendOrPollMicroOp } from '../../../src/core/history-checker/history.ts'
 import {
@@ -10,7 +10,6 @@ import {
   type IndexedOperation,
   indexHistory,
 } from '../../../src/core/history-checker/history-index.ts'
-import { strongComponents } from '../../../src/core/history-checker/strong-components.ts'
 import { Script } from './script.ts'
 
 function cyclesOf(events: readonly HistoryEvent[], wwEdges = false): readonly AnomalyReport[] {

@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import type { HistoryEvent } from '../../../src/core/history-checker/history.ts'
-import { parseTopicPartitionKey, topicPartitionKey } from '../../../src/core/history-checker/history-key.ts'
-import { LargestOffsets } from '../../../src/core/history-checker/history-offsets.ts'
-import { HistoryRecorder } from '../../../src/core/history-checker/history-recorder.ts'
+import {
+  type HistoryEvent,
+  parseTopicPartitionKey,
+  topicPartitionKey,
+} from '../../../src/core/history-checker/history.ts'
+import { HistoryRecorder, LargestOffsets } from '../../../src/core/history-checker/history-recorder.ts'
 import { Script } from './script.ts'
 
 const SEND = { f: 'send', steps: [['send', 't/0', 'a']] } as const

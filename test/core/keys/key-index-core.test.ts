@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import { compareEntries, ENTRY_WORDS, readEntry, writeEntry } from '../../../src/core/keys/key-entry.ts'
 import { KeyTail } from '../../../src/core/keys/key-tail.ts'
-import { entryCountOf, planMerge, planReindex, selectRuns } from '../../../src/core/keys/run-plan.ts'
+import { entryCountOf, planMerge, planReindex, selectRuns } from '../../../src/core/keys/runs.ts'
 import { InlineReads } from '../../../src/io/storage/files/inline-reads.ts'
 
 const run = (startOffset: number, endOffset: number, fields = {}) => ({

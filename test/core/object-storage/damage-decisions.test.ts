@@ -1,7 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { avoidDamage } from '../../../src/core/object-storage/backup-plan.ts'
-import { expiredBackups } from '../../../src/core/object-storage/backup-schedule.ts'
-import { isReadInPass, msUntilCheck, readingRounds } from '../../../src/core/object-storage/check-schedule.ts'
+import {
+  expiredBackups,
+  isReadInPass,
+  msUntilCheck,
+  readingRounds,
+} from '../../../src/core/object-storage/schedules.ts'
 import type { BackupState } from '../../../src/model/object-storage/backup-state.ts'
 import { damageWithin } from '../../../src/model/object-storage/log-damage.ts'
 import {

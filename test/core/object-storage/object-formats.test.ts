@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { decodeIndex, encodeIndex } from '../../../src/core/object-storage/data-object.ts'
 import {
   decodeManifest,
   encodeManifest,
@@ -7,7 +8,6 @@ import {
   summarize,
 } from '../../../src/core/object-storage/manifest.ts'
 import { seal, unseal } from '../../../src/core/object-storage/object-encoding.ts'
-import { decodeIndex, encodeIndex } from '../../../src/core/object-storage/object-index.ts'
 import { parseObjectName } from '../../../src/core/object-storage/object-names.ts'
 import { cpu, errorOf, utf8 } from '../../formats/record/batches.ts'
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { mayBelongTo } from '../../../src/core/object-storage/provenance.ts'
+import { mayBelongTo } from '../../../src/core/object-storage/listed-objects.ts'
 
 const nameOf = (tag: string, kind = 'log'): string => `${'0'.repeat(20)}-${tag}0123456789.${kind}`
 const MANIFEST = nameOf('5-v9-00000b', 'manifest')

@@ -3,11 +3,11 @@ import { planRetention } from '../../../src/core/log/retention.ts'
 import type { ManifestEntry } from '../../../src/core/object-storage/manifest.ts'
 import {
   objectRetentionCause,
+  UploadBacklog,
+  UploadPacer,
   updateKnownObjects,
   uploadTimeOf,
-} from '../../../src/core/object-storage/remote-retention.ts'
-import { UploadBacklog } from '../../../src/core/object-storage/upload-backlog.ts'
-import { UploadPacer } from '../../../src/core/object-storage/upload-pacer.ts'
+} from '../../../src/core/object-storage/tiering.ts'
 import { emptyRange } from '../../../src/model/object-storage/remote-log.ts'
 
 describe('the retention of objects', () => {

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { QuotaBudgets } from '../../../src/core/security/quota-budgets.ts'
-import { type ResolvedQuota, resolveQuota } from '../../../src/core/security/quota-shares.ts'
+import { QuotaBudgets, type ResolvedQuota, resolveQuota } from '../../../src/core/security/quotas.ts'
 import { QUOTA_BUDGETS_MAX } from '../../../src/model/limits.ts'
 import { QUOTA_DEFAULT } from '../../../src/model/quotas.ts'
 import { quotasOf } from '../../security/quotas/keeper-rig.ts'

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { EMPTY_IMAGE } from '../../../src/core/metadata/cluster-image.ts'
 import { AccessDraft } from '../../../src/core/metadata/image-draft.ts'
-import { isOfDeletedUser, type UsersImage, withUserStamp } from '../../../src/core/timers/schedule-owner.ts'
+import { isOfDeletedUser, type UsersImage, withUserStamp } from '../../../src/core/timers/schedules.ts'
 import {
   decodeSchedule,
   decodeUserStamp,

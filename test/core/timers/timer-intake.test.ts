@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest'
-import { readDueTime } from '../../../src/core/timers/due-time.ts'
 import {
   decodeSchedule,
   idOf,
@@ -7,6 +6,7 @@ import {
   type Timer,
   toPublishedRecord,
 } from '../../../src/core/timers/stored-timer.ts'
+import { readDueTime } from '../../../src/core/timers/timer-headers.ts'
 import { type IntakeContext, toStoredBatch } from '../../../src/core/timers/timer-intake.ts'
 import { BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
 import { readBatchHeader, visitRecords } from '../../../src/formats/record/batch-reader.ts'

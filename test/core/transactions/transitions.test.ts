@@ -6,21 +6,19 @@ import {
 } from '../../../src/core/transactions/record-format.ts'
 import {
   ASSIGNED_EPOCH_MAX,
-  currentProducer,
-  isPrepared,
-  type TransactionMetadata,
-} from '../../../src/core/transactions/transaction-metadata.ts'
-import {
   abortByCoordinator,
   addPartitions,
   checkPartitions,
   complete,
+  currentProducer,
   endTransaction,
   initProducer,
   isExpired,
+  isPrepared,
+  type TransactionMetadata,
   type Transition,
   type TransitionContext,
-} from '../../../src/core/transactions/transitions.ts'
+} from '../../../src/core/transactions/transactional-id.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import {
   AUTOMATIC_TRANSACTIONAL_ID_EXPIRATION_MS,

@@ -2,9 +2,12 @@ import {
   type ClassifiedAnomaly,
   classifyAnomaly,
   type EvidenceByCheck,
-  formatHistoryValue,
 } from '../../../src/core/history-checker/anomaly.ts'
-import type { HistoryValue, TopicPartitionKey } from '../../../src/core/history-checker/history.ts'
+import {
+  formatHistoryValue,
+  type HistoryValue,
+  type TopicPartitionKey,
+} from '../../../src/core/history-checker/history.ts'
 
 interface Promised {
   readonly value: HistoryValue

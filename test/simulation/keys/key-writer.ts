@@ -1,7 +1,7 @@
 // A process that writes the contended keys in every way: `append`, `update`, plain sends, transactions and timers.
 import type { Random } from '../../../src/base/random.ts'
 import type { Receipt } from '../../../src/client/common/records.ts'
-import { topicPartitionKey } from '../../../src/core/history-checker/history-key.ts'
+import { topicPartitionKey } from '../../../src/core/history-checker/history.ts'
 import type { VltavaError } from '../../../src/model/errors.ts'
 import {
   randomChance,

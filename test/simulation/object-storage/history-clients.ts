@@ -1,6 +1,6 @@
 // The producer of EVENTS, and readers of history. Each result is compared with the committed records.
 import type { Random } from '../../../src/base/random.ts'
-import { topicPartitionKey } from '../../../src/core/history-checker/history-key.ts'
+import { topicPartitionKey } from '../../../src/core/history-checker/history.ts'
 import {
   randomChance,
   randomElement,

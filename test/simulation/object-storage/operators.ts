@@ -1,5 +1,5 @@
 // Operators who create and delete backups, disturb the uploads of EVENTS, and replace replicas.
-import { topicPartitionKey } from '../../../src/core/history-checker/history-key.ts'
+import { topicPartitionKey } from '../../../src/core/history-checker/history.ts'
 import {
   randomChance,
   randomElement,

@@ -3,7 +3,7 @@ import type { Random } from '../../../src/base/random.ts'
 import type { ProducerRecord } from '../../../src/client/common/records.ts'
 import type { Producer } from '../../../src/client/producer/producer.ts'
 import type { Transaction } from '../../../src/client/transactions/transaction.ts'
-import { topicPartitionKey } from '../../../src/core/history-checker/history-key.ts'
+import { topicPartitionKey } from '../../../src/core/history-checker/history.ts'
 import {
   randomChance,
   randomElement,

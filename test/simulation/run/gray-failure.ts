@@ -1,8 +1,7 @@
 // A failure that a partition can survive: lost links between some of its replicas, or one full disk. The controller reaches every
 // broker and all brokers are alive, so no fencing ends the failure.
 import type { Random } from '../../../src/base/random.ts'
-import type { TopicPartitionKey } from '../../../src/core/history-checker/history.ts'
-import { topicPartitionKey } from '../../../src/core/history-checker/history-key.ts'
+import { type TopicPartitionKey, topicPartitionKey } from '../../../src/core/history-checker/history.ts'
 import type { ClusterImage, PartitionImage, TopicImage } from '../../../src/core/metadata/cluster-image.ts'
 import { minIsrOf } from '../../../src/core/metadata/eligible-replicas.ts'
 import type { NodeId } from '../../../src/model/ids.ts'

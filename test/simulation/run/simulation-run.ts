@@ -2,8 +2,11 @@
 
 import { UNREGISTERED_REASON } from '../../../src/broker/cluster/broker-lifecycle.ts'
 import { checkHistory } from '../../../src/core/history-checker/check-history.ts'
-import type { TopicPartitionKey } from '../../../src/core/history-checker/history.ts'
-import { parseTopicPartitionKey, topicPartitionKey } from '../../../src/core/history-checker/history-key.ts'
+import {
+  parseTopicPartitionKey,
+  type TopicPartitionKey,
+  topicPartitionKey,
+} from '../../../src/core/history-checker/history.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import type { NodeId, Offset } from '../../../src/model/ids.ts'
 import type { FaultName } from '../../../src/testing/cluster/faults.ts'

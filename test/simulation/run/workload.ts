@@ -5,8 +5,12 @@ import type { Random } from '../../../src/base/random.ts'
 import type { Client } from '../../../src/client/client.ts'
 import type { ProducerOptions } from '../../../src/client/producer/producer-options.ts'
 import type { ReadFrom } from '../../../src/client/reads/replica-choice.ts'
-import type { HistoryValue, TopicPartitionKey } from '../../../src/core/history-checker/history.ts'
-import { parseTopicPartitionKey, topicPartitionKey } from '../../../src/core/history-checker/history-key.ts'
+import {
+  type HistoryValue,
+  parseTopicPartitionKey,
+  type TopicPartitionKey,
+  topicPartitionKey,
+} from '../../../src/core/history-checker/history.ts'
 import { HistoryRecorder } from '../../../src/core/history-checker/history-recorder.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
 import type { Offset } from '../../../src/model/ids.ts'

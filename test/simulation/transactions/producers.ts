@@ -2,8 +2,7 @@
 import type { Random } from '../../../src/base/random.ts'
 import type { Receipt } from '../../../src/client/common/records.ts'
 import type { Transaction } from '../../../src/client/transactions/transaction.ts'
-import type { SendOrPollMicroOp } from '../../../src/core/history-checker/history.ts'
-import { topicPartitionKey } from '../../../src/core/history-checker/history-key.ts'
+import { type SendOrPollMicroOp, topicPartitionKey } from '../../../src/core/history-checker/history.ts'
 import {
   randomChance,
   randomElement,

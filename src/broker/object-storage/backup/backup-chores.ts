@@ -15,7 +15,7 @@ import {
   expiredBackups,
   isBackupOverdue,
   msUntilScheduledBackup,
-} from '../../../core/object-storage/backup-schedule.ts'
+} from '../../../core/object-storage/schedules.ts'
 import {
   DELETION_MARK_NAME,
   isPublished,

@@ -4,10 +4,10 @@
 // high watermark, is the tail. It is uploaded for this backup alone, with added markers for the transactions that were open at the cut.
 import {
   type BackupLogView,
+  BackupTail,
   planBackupStep,
   rewriteSinceCut,
 } from '../../../core/object-storage/backup-plan.ts'
-import { BackupTail } from '../../../core/object-storage/backup-tail.ts'
 import type { RequestOf } from '../../../formats/protocol/api.ts'
 import type {
   backUpPartition,

@@ -2,8 +2,8 @@
 // metadata. It goes partition by partition, because a partition and its backups share most of their objects, which are then checked once.
 // If one pass cannot read all records at the allowed rate, that reading is spread over several passes (`#rounds`).
 import { type ClusterImage, partitionOf } from '../../../core/metadata/cluster-image.ts'
-import { isReadInPass, readingRounds } from '../../../core/object-storage/check-schedule.ts'
 import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
+import { isReadInPass, readingRounds } from '../../../core/object-storage/schedules.ts'
 import { BackupCatalog } from '../../../io/object-storage/backups/backup-catalog.ts'
 import type { BackupContents } from '../../../io/object-storage/backups/backup-format.ts'
 import { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'

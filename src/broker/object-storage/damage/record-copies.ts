@@ -11,7 +11,7 @@ import { EpochHistory } from '../../../core/log/epoch-history.ts'
 import { sharedEpochs } from '../../../core/log/remote-part.ts'
 import { TransactionScan } from '../../../core/log/transaction-state.ts'
 import { type ClusterImage, isBrokerActive, partitionOf } from '../../../core/metadata/cluster-image.ts'
-import { mayBelongTo } from '../../../core/object-storage/provenance.ts'
+import { mayBelongTo } from '../../../core/object-storage/listed-objects.ts'
 import { fromWireError } from '../../../formats/protocol/error-schema.ts'
 import { replicaRead } from '../../../formats/protocol/replica-read.ts'
 import {

@@ -3,7 +3,7 @@
 // and nothing is published before that, so a broker that takes over the restore simply does it all again.
 import { toByteString } from '../../../base/byte-string.ts'
 import { groupBy } from '../../../base/group-by.ts'
-import { isOfDeletedUser, withUserStamp } from '../../../core/timers/schedule-owner.ts'
+import { isOfDeletedUser, withUserStamp } from '../../../core/timers/schedules.ts'
 import {
   idOf,
   packTimers,

@@ -4,7 +4,7 @@ import { forEachConcurrently } from '../../../base/async/for-each-concurrently.t
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { groupBy } from '../../../base/group-by.ts'
 import { type ClusterImage, hasKnownBackup, partitionOf } from '../../../core/metadata/cluster-image.ts'
-import { GarbageCandidates, type ObjectOwner } from '../../../core/object-storage/garbage.ts'
+import { GarbageCandidates, type ObjectOwner } from '../../../core/object-storage/listed-objects.ts'
 import { type ManifestReference, rootOf } from '../../../core/object-storage/manifest.ts'
 import { parsePartitionDirectory, partitionDirectory } from '../../../core/object-storage/object-names.ts'
 import { BackupCatalog, isPublished } from '../../../io/object-storage/backups/backup-catalog.ts'

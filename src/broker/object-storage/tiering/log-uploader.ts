@@ -1,6 +1,6 @@
 // Copies a range of a replica's log into one object, for tiering and for backups. All uploads of a broker share one rate limit.
 import type { AbortedTransaction } from '../../../core/log/aborted-transactions.ts'
-import { UploadPacer } from '../../../core/object-storage/upload-pacer.ts'
+import { UploadPacer } from '../../../core/object-storage/tiering.ts'
 import {
   type ObjectSource,
   type UploadPass,

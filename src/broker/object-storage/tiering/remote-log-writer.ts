@@ -7,7 +7,7 @@
 // producers at its end.
 import type { AbortedTransaction } from '../../../core/log/aborted-transactions.ts'
 import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
-import { uploadTimeOf } from '../../../core/object-storage/remote-retention.ts'
+import { uploadTimeOf } from '../../../core/object-storage/tiering.ts'
 import { fromWireError } from '../../../formats/protocol/error-schema.ts'
 import {
   type ManifestContext,

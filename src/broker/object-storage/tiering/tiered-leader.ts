@@ -8,8 +8,12 @@ import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
 import type { RateLimitedLog } from '../../../base/rate-limited-log.ts'
 import { agingTimeMs } from '../../../base/time-skips.ts'
 import { type ConfigMap, isTiered, isUploadEnabled } from '../../../core/metadata/settings/topic-configs.ts'
-import { type KnownObjects, updateKnownObjects } from '../../../core/object-storage/remote-retention.ts'
-import { UploadBacklog, type UploadPolicy } from '../../../core/object-storage/upload-backlog.ts'
+import {
+  type KnownObjects,
+  UploadBacklog,
+  type UploadPolicy,
+  updateKnownObjects,
+} from '../../../core/object-storage/tiering.ts'
 import { isDamage } from '../../../io/object-storage/log/range-check.ts'
 import { SegmentRemovedError } from '../../../io/storage/files/file-pool.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'

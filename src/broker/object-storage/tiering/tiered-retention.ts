@@ -11,7 +11,7 @@ import {
   type TimedRetentionLimits,
 } from '../../../core/log/retention.ts'
 import type { ManifestEntry } from '../../../core/object-storage/manifest.ts'
-import { type KnownObjects, objectRetentionCause } from '../../../core/object-storage/remote-retention.ts'
+import { type KnownObjects, objectRetentionCause } from '../../../core/object-storage/tiering.ts'
 import type { PartitionLog } from '../../../io/storage/partition-log/partition-log.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'

@@ -7,6 +7,12 @@ import { deferred } from '../../../base/async/deferred.ts'
 import { andThen } from '../../../base/async/maybe-async.ts'
 import type { Clock } from '../../../base/clock.ts'
 import {
+  blockPosition,
+  endBlockFor,
+  isIntactBlock,
+  type ObjectIndex,
+} from '../../../core/object-storage/data-object.ts'
+import {
   firstEndingAfter,
   type Manifest,
   type ManifestEntry,
@@ -14,12 +20,6 @@ import {
   rootOf,
 } from '../../../core/object-storage/manifest.ts'
 import { damagedObjectError } from '../../../core/object-storage/object-encoding.ts'
-import {
-  blockPosition,
-  endBlockFor,
-  isIntactBlock,
-  type ObjectIndex,
-} from '../../../core/object-storage/object-index.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import {

@@ -12,8 +12,14 @@ import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { Random } from '../../../base/random.ts'
 import type { AbortedTransaction } from '../../../core/log/aborted-transactions.ts'
 import { type EpochEntry, EpochHistory } from '../../../core/log/epoch-history.ts'
-import { BatchSelector, type ObjectBounds } from '../../../core/object-storage/batch-selector.ts'
-import { IndexBuilder } from '../../../core/object-storage/index-builder.ts'
+import {
+  abortedOverlapping,
+  BatchSelector,
+  type Block,
+  encodeIndex,
+  IndexBuilder,
+  type ObjectBounds,
+} from '../../../core/object-storage/data-object.ts'
 import {
   decodeManifest,
   encodeManifest,
@@ -26,7 +32,6 @@ import {
   summarize,
 } from '../../../core/object-storage/manifest.ts'
 import { seal } from '../../../core/object-storage/object-encoding.ts'
-import { abortedOverlapping, type Block, encodeIndex } from '../../../core/object-storage/object-index.ts'
 import {
   indexNameOf,
   newObjectName,

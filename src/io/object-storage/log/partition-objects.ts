@@ -7,6 +7,14 @@
 
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import {
+  blockOffset,
+  blockPosition,
+  decodeIndex,
+  endBlockFor,
+  isIntactBlock,
+  type ObjectIndex,
+} from '../../../core/object-storage/data-object.ts'
+import {
   decodeManifest,
   type Manifest,
   type ManifestEntry,
@@ -17,14 +25,6 @@ import {
   type ObjectIdentity,
   unseal,
 } from '../../../core/object-storage/object-encoding.ts'
-import {
-  blockOffset,
-  blockPosition,
-  decodeIndex,
-  endBlockFor,
-  isIntactBlock,
-  type ObjectIndex,
-} from '../../../core/object-storage/object-index.ts'
 import { indexNameOf, parseObjectName } from '../../../core/object-storage/object-names.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { LeaderEpoch } from '../../../model/ids.ts'

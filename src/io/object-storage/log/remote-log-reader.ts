@@ -8,6 +8,7 @@ import type { Clock } from '../../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { AbortedTransaction } from '../../../core/log/aborted-transactions.ts'
 import { type EpochEntry, EpochHistory } from '../../../core/log/epoch-history.ts'
+import { abortedOverlapping, blockOffset, blockPosition } from '../../../core/object-storage/data-object.ts'
 import {
   firstEndingAfter,
   type Manifest,
@@ -15,7 +16,6 @@ import {
   type ManifestReference,
   rootOf,
 } from '../../../core/object-storage/manifest.ts'
-import { abortedOverlapping, blockOffset, blockPosition } from '../../../core/object-storage/object-index.ts'
 import { type ReadStream, ReadStreams } from '../../../core/object-storage/read-streams.ts'
 import {
   baseOffsetOf,

@@ -4,7 +4,7 @@
 
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { AbortedTransaction } from '../../../core/log/aborted-transactions.ts'
-import { decodeIndexAlone } from '../../../core/object-storage/object-index.ts'
+import { decodeIndexAlone } from '../../../core/object-storage/data-object.ts'
 import { indexNameOf, parseObjectName } from '../../../core/object-storage/object-names.ts'
 import { batchSizeOf, HEADER_BYTES, nextOffsetOf } from '../../../formats/record/batch-format.ts'
 import type { Offset } from '../../../model/ids.ts'

@@ -1,7 +1,7 @@
 // Verifies the directory of one log for `vltava log verify`: its segments, every batch in them, the leader epochs and the transactions. It
 // changes nothing, and reports what it finds to `context.findings`. A broker may be using the directory meanwhile.
 
-import { runIdOfFile } from '../../../core/keys/run-format.ts'
+import { runIdOfFile } from '../../../core/keys/runs.ts'
 import type {
   AbortedIndexFile,
   AbortedIndexSnapshot,

@@ -6,9 +6,14 @@
 // An *erasure marker* is a record that asks every replica to remove all older records of its key. The index knows the offsets of the
 // markers in its log.
 import { AssertionError } from '../../../base/assert.ts'
-import type { KeyEntry } from '../../../core/keys/key-entry.ts'
-import { extentMaxBytes, extentPosition, NO_EXTENT, verifyExtent } from '../../../core/keys/record-extent.ts'
-import { bytesOfWords } from '../../../core/keys/run-format.ts'
+import {
+  extentMaxBytes,
+  extentPosition,
+  type KeyEntry,
+  NO_EXTENT,
+  verifyExtent,
+} from '../../../core/keys/key-entry.ts'
+import { bytesOfWords } from '../../../core/keys/runs.ts'
 import { fitHeaderToRecords } from '../../../formats/record/batch-cut.ts'
 import {
   batchSizeOf,

@@ -1,7 +1,7 @@
 // The memory that all key indexes of a broker share. An index keeps its newest entries in memory (its tail), and writes them to a sorted
 // file (a run) when the tail is large. Half of the budget is for the tails, and half for the Bloom filters of the runs.
 import { type KeyTail, TAIL_BYTES_PER_ENTRY } from '../../../core/keys/key-tail.ts'
-import { BLOCK_WORDS } from '../../../core/keys/run-format.ts'
+import { BLOCK_WORDS } from '../../../core/keys/runs.ts'
 
 /** Sorting this many entries blocks the event loop for a few milliseconds. */
 const TAIL_ENTRIES_MAX = 128 * 1024

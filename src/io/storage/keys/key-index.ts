@@ -11,7 +11,6 @@ import {
   type KeyEntry,
   type KeyHash,
   type KeyHasher,
-  type OffsetRange,
   sliceOf,
 } from '../../../core/keys/key-entry.ts'
 import { KeyTail } from '../../../core/keys/key-tail.ts'
@@ -19,6 +18,7 @@ import { baseOffsetOf, batchSizeOf } from '../../../formats/record/batch-format.
 import { isErasureMarker } from '../../../formats/record/erasure-marker.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
+import type { OffsetRange } from '../../../model/object-storage/offset-ranges.ts'
 import { storageError } from '../files/file-system.ts'
 import type { Append, AppendListener } from '../partition-log/log-writer.ts'
 import type { PartitionLog } from '../partition-log/partition-log.ts'

@@ -18,8 +18,14 @@ import type { Random } from '../../../base/random.ts'
 import { hasSpace, indexBatches } from '../../../core/keys/index-batches.ts'
 import { HASH_SEED_WORDS, keyHasher } from '../../../core/keys/key-entry.ts'
 import { KeyTail } from '../../../core/keys/key-tail.ts'
-import { runIdOfFile, UNFINISHED_RUN_SUFFIX } from '../../../core/keys/run-format.ts'
-import { isMostlyDeleted, planMerge, planReindex, selectRuns } from '../../../core/keys/run-plan.ts'
+import {
+  isMostlyDeleted,
+  planMerge,
+  planReindex,
+  runIdOfFile,
+  selectRuns,
+  UNFINISHED_RUN_SUFFIX,
+} from '../../../core/keys/runs.ts'
 import { ERRORS } from '../../../model/error-codes.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'

@@ -14,10 +14,8 @@ import {
   copyEntry,
   ENTRY_WORDS,
   type KeyHash,
-  type OffsetRange,
   offsetAt,
 } from '../../../core/keys/key-entry.ts'
-import { filterBytes, RunFilter } from '../../../core/keys/run-filter.ts'
 import {
   BLOCK_ENTRIES,
   BLOCK_WORDS,
@@ -27,17 +25,20 @@ import {
   bytesOfWords,
   decodeRunHeader,
   encodeRunHeader,
+  entryCountOf,
   FENCES_MAX,
+  filterBytes,
   HEADER_BLOCK,
   type RunDescription,
+  RunFilter,
   type RunHeader,
+  RunSearch,
   runFileName,
   UNFINISHED_RUN_SUFFIX,
-} from '../../../core/keys/run-format.ts'
-import { entryCountOf } from '../../../core/keys/run-plan.ts'
-import { RunSearch } from '../../../core/keys/run-search.ts'
+} from '../../../core/keys/runs.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
+import type { OffsetRange } from '../../../model/object-storage/offset-ranges.ts'
 import type { DiskSpaceLimit, ReserveUser } from '../files/disk-health.ts'
 import {
   type FileHandle,

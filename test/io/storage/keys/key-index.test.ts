@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { entryCountOf } from '../../../../src/core/keys/run-plan.ts'
+import { entryCountOf } from '../../../../src/core/keys/runs.ts'
 import { erasureMarker } from '../../../../src/formats/record/erasure-marker.ts'
 import { cpu, seededRandom } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'

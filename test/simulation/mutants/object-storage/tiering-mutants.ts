@@ -18,7 +18,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     name: 'the collector deletes an object that awaits its commit',
     item: 'OBJ-11',
     edit: {
-      file: 'src/core/object-storage/garbage.ts',
+      file: 'src/core/object-storage/listed-objects.ts',
       text: 'version > (owner.remoteLog?.version ?? 0)',
       replacement: 'version > (owner.remoteLog?.version ?? 0) + 1',
     },
@@ -40,7 +40,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     name: 'the collector keeps the objects of a deleted topic',
     item: 'OBJ-10',
     edit: {
-      file: 'src/core/object-storage/garbage.ts',
+      file: 'src/core/object-storage/listed-objects.ts',
       text: "if (owner === 'deleted') return false",
       replacement: "if (owner === 'deleted') return true",
     },
@@ -111,7 +111,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     name: 'a backup does not list the transactions of its cut as aborted',
     item: 'OBJ-25',
     edit: {
-      file: 'src/core/object-storage/backup-tail.ts',
+      file: 'src/core/object-storage/backup-plan.ts',
       text: 'for (const marker of markers) this.add(marker)',
       replacement: '',
     },
@@ -181,7 +181,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     name: 'a lost manifest is rebuilt from the objects of any writer',
     item: 'OBJ-20',
     edit: {
-      file: 'src/core/object-storage/provenance.ts',
+      file: 'src/core/object-storage/listed-objects.ts',
       text: 'writerIdOf(name) === writerId',
       replacement: 'true',
     },

@@ -1,12 +1,14 @@
-// The state machine of one transactional id (docs/adr/0056-the-stored-decision-ends-a-transaction.md):
-//   empty -> ongoing -> prepare-commit | prepare-abort -> complete-commit | complete-abort -> ongoing | empty
-// A request that is refused throws a VltavaError.
+// What a transaction coordinator stores for each transactional id, the state machine that changes it, and its timeout
+// (docs/adr/0056-the-stored-decision-ends-a-transaction.md). The *owner* of an id is the producer that currently uses it.
 //
-// From the stored state and a request, a transition computes what the coordinator must store and do next. The stored prepare state is
-// the decision; the markers in the partitions follow it. In transaction version 2 (KIP-890), each commit or abort raises the producer
-// epoch. In version 1, only the coordinator's own abort does, and the client adds each partition itself.
+//   empty -> ongoing -> prepare-commit | prepare-abort -> complete-commit | complete-abort -> ongoing | empty
+//
+// From the stored state and a request, a transition computes what the coordinator must store and do next, or refuses the request with a
+// VltavaError. The stored prepare state is the decision; the markers in the partitions follow it. In transaction version 2 (KIP-890), each
+// commit or abort raises the producer epoch. In version 1, only the coordinator's own abort does, and the client adds each partition
+// itself.
 import { VltavaError } from '../../model/errors.ts'
-import { PartitionMap, type TopicPartition } from '../../model/ids.ts'
+import { PartitionMap, type TopicName, type TopicPartition } from '../../model/ids.ts'
 import {
   AUTOMATIC_TRANSACTIONAL_ID_EXPIRATION_MS,
   PARTITIONS_PER_TRANSACTION_MAX,
@@ -15,17 +17,79 @@ import {
 import type {
   ProducerIdAndEpoch,
   TransactionalProducerIdentity,
+  TransactionState,
   TransactionVersion,
 } from '../../model/transactions/transaction.ts'
-import {
-  ASSIGNED_EPOCH_MAX,
-  currentProducer,
-  isOpen,
-  isPrepared,
-  type PreviousProducer,
-  type TransactionMetadata,
-  type TransactionPartition,
-} from './transaction-metadata.ts'
+
+/** The highest epoch that a producer is given. The one above is reserved for the markers of its last transaction. */
+export const ASSIGNED_EPOCH_MAX = 32_766
+
+export interface TransactionPartition extends TopicPartition {
+  readonly topic: TopicName
+}
+
+/** What raised the epoch: InitProducerId, EndTxn, or an abort by the coordinator. The order is stored. */
+export const EPOCH_BUMP_CAUSES = ['init', 'end', 'abort'] as const
+
+interface PreviousProducer extends ProducerIdAndEpoch {
+  readonly cause: (typeof EPOCH_BUMP_CAUSES)[number]
+}
+
+export interface TransactionView extends ProducerIdAndEpoch {
+  readonly transactionalId: string
+  readonly state: TransactionState
+  readonly timeoutMs: number
+  /** Wall time; -1 before the first transaction of a producer. */
+  readonly startedAtMs: number
+  readonly updatedAtMs: number
+  readonly partitions: readonly TransactionPartition[]
+}
+
+/** The whole state of a transactional id, as each record stores it. In a prepare state, id and epoch are those of the markers. */
+export interface TransactionMetadata extends TransactionView {
+  /** The owner's id and epoch before the last bump, which it may not know of yet. null if another producer took the id. */
+  readonly previous: PreviousProducer | null
+  /**
+   * Set in a prepare state if the producer id has used up its epochs, or is from before a forced recovery. The markers still carry the old
+   * id, and the owner's next transaction uses this new one, from epoch 0. Otherwise null.
+   */
+  readonly nextProducerId: number | null
+  /** The transaction version (KIP-890) of the last commit or abort. It is 2 if that decision raised the producer epoch. */
+  readonly version: TransactionVersion
+  /** How long the transaction had been open when this state was written, by monotonic clocks (TX-28). */
+  readonly elapsedMs: number
+  /** Whether a client generated the id. */
+  readonly automatic: boolean
+}
+
+/** Whether the outcome is decided, and the markers are being written. */
+export function isPrepared({ state }: TransactionView): boolean {
+  return state === 'prepare-commit' || state === 'prepare-abort'
+}
+
+export function isOpen(transaction: TransactionView): boolean {
+  return transaction.state === 'ongoing' || isPrepared(transaction)
+}
+
+/** Identifies one transaction of an id. The epoch alone does not, because in transaction version 1 a producer keeps it. */
+export type TransactionIdentity = Pick<TransactionView, 'producerId' | 'producerEpoch' | 'startedAtMs'>
+
+export function isSameTransaction(a: TransactionIdentity, b: TransactionIdentity): boolean {
+  return (
+    a.producerId === b.producerId && a.producerEpoch === b.producerEpoch && a.startedAtMs === b.startedAtMs
+  )
+}
+
+/** The id and epoch with which the owner writes next. */
+export function currentProducer({
+  producerId,
+  producerEpoch,
+  nextProducerId,
+}: TransactionMetadata): ProducerIdAndEpoch {
+  return nextProducerId === null
+    ? { producerId, producerEpoch }
+    : { producerId: nextProducerId, producerEpoch: 0 }
+}
 
 export interface TransitionContext {
   readonly wallMs: number
@@ -316,4 +380,46 @@ function noTransactionError(stored: TransactionMetadata): VltavaError {
 
 function quotedId({ transactionalId }: { readonly transactionalId: string }): string {
   return JSON.stringify(transactionalId)
+}
+
+/**
+ * The elapsed time is stored at intervals of this fraction of the timeout, within the two bounds below. So a failover prolongs a
+ * transaction by its own duration, plus at most one interval.
+ */
+const CHECKPOINT_FRACTION = 1 / 4
+const CHECKPOINT_INTERVAL_MIN_MS = 1_000
+const CHECKPOINT_INTERVAL_MAX_MS = 30_000
+
+/**
+ * Times the ongoing transactions of one partition of __transaction_state. It uses the monotonic clock, so that a jump of the wall clock
+ * neither ends nor prolongs a transaction (TX-28). The elapsed time is stored periodically, and the next coordinator continues from it.
+ */
+export class TransactionTimeouts {
+  readonly #ongoing = new Map<string, { readonly startMs: number; readonly dueMs: number }>()
+
+  /** Call for each state that is loaded or about to be stored. Returns it with the current elapsed time. */
+  track(metadata: TransactionMetadata, nowMs: number): TransactionMetadata {
+    const { transactionalId, timeoutMs } = metadata
+    if (metadata.state !== 'ongoing') {
+      this.#ongoing.delete(transactionalId)
+      return metadata
+    }
+    const startMs = this.#ongoing.get(transactionalId)?.startMs ?? nowMs - metadata.elapsedMs
+    const intervalMs = Math.min(
+      Math.max(timeoutMs * CHECKPOINT_FRACTION, CHECKPOINT_INTERVAL_MIN_MS),
+      CHECKPOINT_INTERVAL_MAX_MS,
+    )
+    this.#ongoing.set(transactionalId, { startMs, dueMs: Math.min(startMs + timeoutMs, nowMs + intervalMs) })
+    return { ...metadata, elapsedMs: Math.floor(nowMs - startMs) }
+  }
+
+  /** When the transaction times out, or its elapsed time should be stored. */
+  dueMs(transactionalId: string): number {
+    return this.#ongoing.get(transactionalId)?.dueMs ?? Number.POSITIVE_INFINITY
+  }
+
+  hasTimedOut({ transactionalId, timeoutMs }: TransactionMetadata, nowMs: number): boolean {
+    const timing = this.#ongoing.get(transactionalId)
+    return timing !== undefined && timing.startMs + timeoutMs <= nowMs
+  }
 }
