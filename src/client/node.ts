@@ -2,7 +2,7 @@
 
 import { parseCredentials } from '../io/net/node/tls-credentials.ts'
 import { WsTransport } from '../io/net/node/ws-transport.ts'
-import { withCredentials } from '../io/net/tls-transport.ts'
+import { withCredentials } from '../io/net/transport.ts'
 import { createNodeAsyncScope } from '../io/platform/node/node-async-scope.ts'
 import { createNodeClock, findTestClock } from '../io/platform/node/node-clock.ts'
 import { createNodeClientCpu } from '../io/platform/node/node-cpu.ts'

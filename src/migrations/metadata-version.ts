@@ -3,7 +3,7 @@
 // one, so a single record takes them all.
 //
 // The migration does not ask which release a broker last ran, because a broker that is down would hold it back for ever. The handshake
-// keeps a node out that cannot read the result (io/net/release-check.ts).
+// keeps a node out that cannot read the result (io/net/handshake-checks.ts).
 import type { ClusterImage } from '../core/metadata/cluster-image.ts'
 import type { MetadataRecord } from '../core/metadata/metadata-records.ts'
 import { LAST_AUTOMATIC_METADATA_VERSION } from '../model/metadata-format-changes.ts'

@@ -25,8 +25,7 @@ import {
   TOPIC_DEFAULTS,
   type TopicDefaultName,
 } from '../core/metadata/settings/topic-defaults.ts'
-import { parseServerAddress, withoutBrackets } from '../io/net/server-address.ts'
-import { parseOrigin } from '../io/net/web-origin.ts'
+import { parseOrigin, parseServerAddress, withoutBrackets } from '../io/net/server-address.ts'
 import { readStoreUrl } from '../io/object-storage/store/store-url.ts'
 import { JOURNAL_MIN_BYTES } from '../io/storage/journal/journal-file.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'

@@ -5,8 +5,8 @@ import { buffer } from 'node:stream/consumers'
 import { brotliDecompressSync, gunzipSync } from 'node:zlib'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { WebSocket } from 'ws'
+import { consoleOriginsOf } from '../../src/io/net/server-address.ts'
 import { SUBPROTOCOL } from '../../src/io/net/transport.ts'
-import { consoleOriginsOf } from '../../src/io/net/web-origin.ts'
 import { startCluster, type TestCluster } from '../../src/testing/cluster/test-cluster.ts'
 
 async function ask(cluster: TestCluster, path: string, headers: Record<string, string> = {}) {

@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts'
-import { certificateName } from '../../src/io/net/node/certificate-name.ts'
+import { certificateName } from '../../src/io/net/node/tls-terminator.ts'
 import { PrincipalIndex, principalMatcher } from '../../src/model/principal-matching.ts'
 import { testCertificate } from '../support/certificates.ts'
 

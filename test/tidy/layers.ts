@@ -119,7 +119,7 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
 export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Map([
   ['model', ['.', 'listeners', 'transactions', 'queues', 'timers', 'object-storage', 'standby']],
   ['io/object-storage', ['store', 'node', 'log', 'backups']],
-  ['io/net', ['link', '.', 'relay', 'node', 'web']],
+  ['io/net', ['.', 'node', 'web']],
   ['io/platform', ['node', 'web']],
   [
     'formats/protocol',

@@ -12,7 +12,7 @@ import {
   type SessionResponse,
 } from '../../formats/protocol/fetch-session-reader.ts'
 import type { Connection } from '../../io/net/connection.ts'
-import { LARGE_TRANSFER_BYTES, MIN_PROGRESS_BYTES } from '../../io/net/link/transfer-monitor.ts'
+import { LARGE_TRANSFER_BYTES, MIN_PROGRESS_BYTES } from '../../io/net/transfer-monitor.ts'
 import { type NodeId, type PartitionKey, partitionKey, type TopicId } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import { PollBackoff } from './fetch-rules.ts'

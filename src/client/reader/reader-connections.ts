@@ -15,7 +15,7 @@ import { CONTROL_MESSAGE_API_KEY, pingSchema } from '../../formats/protocol/wire
 import { decodeFrame, encodeFrame, FRAME_KIND } from '../../formats/protocol/wire/frame.ts'
 import { describeClose, NORMAL_CLOSE_CODE, PROTOCOL_VIOLATION_CLOSE_CODE } from '../../io/net/close-codes.ts'
 import type { ReceivedMessage, RequestChannel } from '../../io/net/connection.ts'
-import { checkServerRelease } from '../../io/net/release-check.ts'
+import { checkServerRelease } from '../../io/net/handshake-checks.ts'
 import type { Channel, CloseReason } from '../../io/net/transport.ts'
 import { errorNameForCode } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'

@@ -44,7 +44,7 @@ export const RECENT_ABORTS_MIN = 128
 
 /**
  * The aborted transactions of one log, in the order of their markers (Kafka: TransactionIndex). The recent ones are in memory. Older ones
- * are in files, of which only a summary stays here; io/storage/upkeep/aborted-index-files.ts does the I/O.
+ * are in files, of which only a summary stays here; io/storage/partition-log/log-transactions.ts does the I/O.
  */
 export class AbortedIndex {
   #files: readonly AbortedIndexFile[]

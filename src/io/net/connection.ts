@@ -1,5 +1,5 @@
-// One connection of the native protocol, between a client and a node or between two nodes. It encodes requests, matches responses to them,
-// and passes incoming requests to the router. The `Channel` below it only carries whole messages.
+// One connection of the native protocol, between a client and a node or between two nodes. It encodes requests, matches responses to them
+// (request-table.ts), and passes incoming requests to the router (router.ts). The `Channel` below it only carries whole messages.
 // A connection begins with a handshake (handshake.ts), which admits the remote end as a client or as a peer. A peer is another node that
 // has proved the cluster secret. A notification is a request without a response. A push is a further response to a request that has already
 // had its first one.
@@ -38,12 +38,10 @@ import {
 } from '../../model/limits.ts'
 import { ANONYMOUS, type Login } from '../../model/login.ts'
 import { CLOSE_CODES, type CloseCodeName, describeClose, type SentCloseCodeName } from './close-codes.ts'
-import { ControlMessageHandler } from './control-message-handler.ts'
-import { InboundRequestTracker } from './inbound-request-tracker.ts'
-import type { TransferMonitor } from './link/transfer-monitor.ts'
-import { Pushes } from './pushes.ts'
+import type { ResponseOutput, SendQueue } from './pending-response.ts'
 import { RequestTable } from './request-table.ts'
 import type { TlsInfo } from './tls.ts'
+import { ControlMessageHandler, type TransferMonitor } from './transfer-monitor.ts'
 import type { Channel, CloseReason, LivenessSignals } from './transport.ts'
 
 /** Identifies a node's process. A connection gets one, for life, once the remote node has proved the cluster secret. */
@@ -590,4 +588,82 @@ function connectionLostError(api: AnyApi, remoteAddress: string, reason: CloseRe
 function notSentError(api: AnyApi, remoteAddress: string, reason: CloseReason | null): VltavaError {
   const detail = `${api.name} was not sent: the connection to ${remoteAddress} is closed (${describeClose(reason)}).`
   return new VltavaError('CONNECTION_FAILED', detail, { definite: true, cause: reason?.error })
+}
+
+/**
+ * Receives the pushes of one request. A push can arrive before the caller has handled the first response, so pushes are kept until
+ * `listen`.
+ */
+class Pushes<Message> {
+  readonly #early: Message[] = []
+  #onPush: ((message: Message) => void) | null = null
+  #onEnd: (() => void) | undefined
+  #hasEnded = false
+
+  /** `onEnd` follows the last push, or the close of the connection. */
+  listen(onPush: (message: Message) => void, onEnd?: () => void): void {
+    for (const message of this.#early.splice(0)) onPush(message)
+    this.#onPush = onPush
+    this.#onEnd = onEnd
+    if (this.#hasEnded) onEnd?.()
+  }
+
+  add(message: Message): void {
+    if (this.#onPush === null) this.#early.push(message)
+    else this.#onPush(message)
+  }
+
+  end(): void {
+    this.#hasEnded = true
+    this.#onEnd?.()
+  }
+}
+
+/** Limits one connection's incoming requests in progress, and accounts for their payload memory. */
+class InboundRequestTracker implements ResponseOutput {
+  readonly #channel: Channel
+  #inFlightCount = 0
+
+  constructor(channel: Channel) {
+    this.#channel = channel
+  }
+
+  get remoteAddress(): string {
+    return this.#channel.remoteAddress
+  }
+
+  get sendQueue(): SendQueue | null {
+    return this.#channel.sendQueue ?? null
+  }
+
+  disconnect(reason: string): void {
+    this.#channel.abort({ code: CLOSE_CODES.OUTPUT_OVERFLOW.code, reason })
+  }
+
+  get isNearLimit(): boolean {
+    return this.#inFlightCount >= 0.75 * REQUESTS_IN_FLIGHT_MAX
+  }
+
+  setPaused(isPaused: boolean): void {
+    this.#channel.setPaused?.(isPaused)
+  }
+
+  /** Counts a request as in flight, or returns false at REQUESTS_IN_FLIGHT_MAX. */
+  begin(): boolean {
+    if (this.#inFlightCount >= REQUESTS_IN_FLIGHT_MAX) return false
+    this.#inFlightCount++
+    return true
+  }
+
+  end(): void {
+    this.#inFlightCount--
+  }
+
+  reservePayloadMemory({ payload }: Frame): void {
+    if (payload.length > 0) this.#channel.requestBytes?.hold(payload.length)
+  }
+
+  releasePayloadMemory({ payload }: Frame): void {
+    if (payload.length > 0) this.#channel.requestBytes?.free(payload.length)
+  }
 }

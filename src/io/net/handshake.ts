@@ -1,8 +1,8 @@
-// The accepting side of the handshake (io/net/open-connection.ts has the dialing side). A client only sends hello, and perhaps logs in
+// The accepting side of the handshake (open-connection.ts has the dialing side). A client only sends hello, and perhaps logs in
 // afterwards. A peer, which is another node, and the acceptor prove to each other that they know the cluster secret:
 //
 // 1. The dialer sends hello. A peer adds a claim: its identity, the node id that it expects, and a nonce.
-// 2. The acceptor responds with its own nonce and proof, which is a MAC over both identities and nonces (io/net/peer-proof.ts).
+// 2. The acceptor responds with its own nonce and proof, which is a MAC over both identities and nonces (peer-proof.ts).
 // 3. The dialer verifies that proof and sends its own in `authenticate`. Both ends are then authenticated.
 //
 // A peer's *history* names the last forced recovery that it took part in. A peer from the other side of a recovery is refused.
@@ -10,20 +10,19 @@
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Mac } from '../../base/cpu.ts'
-import type { Log } from '../../base/log.ts'
+import type { Log, LogFields } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
-import type { ResponseOf } from '../../formats/protocol/api.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { authenticate, hello } from '../../formats/protocol/hello.ts'
 import { APIS } from '../../formats/protocol/wire/api-table.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, NodeId } from '../../model/ids.ts'
 import { HELLO_TIMEOUT_MS } from '../../model/limits.ts'
 import { generationOf } from '../../model/recovery.ts'
-import { checkClusterId } from './cluster-id-check.ts'
 import { Connection, type PeerIdentity } from './connection.ts'
+import { checkCallerRelease, checkClusterId } from './handshake-checks.ts'
 import type { HistoryGate, PeerHistory } from './history-gate.ts'
 import type { HelloResponse, PeerIdentityClaim } from './open-connection.ts'
-import { PeerFailureLog } from './peer-failure-log.ts'
 import {
   checkClusterSecret,
   computeProof,
@@ -31,8 +30,8 @@ import {
   type ProofTranscript,
   WRONG_SECRET_CLOSE_REASON,
 } from './peer-proof.ts'
-import { checkCallerRelease } from './release-check.ts'
 import type { Call, HandlerOptions, Router } from './router.ts'
+import { tlsFailureCause } from './tls.ts'
 import type { Channel } from './transport.ts'
 
 /** A step of the handshake needs no permission, is never throttled, and ends the connection if it fails. */
@@ -89,7 +88,7 @@ export function registerHandshake(options: AcceptorOptions): Acceptor {
     failureLog.onHandshakeFailed(claimedNodeId, error, { remoteAddress, claimedNodeId })
   const onHello = (call: Call<typeof hello>): HelloResponse => {
     try {
-      const response = handleHello({ options, claims, call })
+      const response = handleHello(options, claims, call)
       // A node from the other side of a forced recovery is only logged here, and refused in `authenticate`. It needs this node's proof
       // before it believes the reason.
       const peer = claims.get(call.connection)?.history
@@ -106,7 +105,7 @@ export function registerHandshake(options: AcceptorOptions): Acceptor {
   const onAuthenticate = (call: Call<typeof authenticate>): ResponseOf<typeof authenticate> => {
     const claim = claims.get(call.connection)
     try {
-      const response = verifyClusterSecretProof({ options, claims, call })
+      const response = verifyClusterSecretProof(options, claims, call)
       if (claim !== undefined) failureLog.onHandshakeSucceeded(claim.dialer.nodeId)
       return response
     } catch (error) {
@@ -132,14 +131,11 @@ export function registerHandshake(options: AcceptorOptions): Acceptor {
   }
 }
 
-interface HandshakeCallContext<A extends typeof hello | typeof authenticate> {
-  readonly options: AcceptorOptions
-  readonly claims: WeakMap<Connection, PendingClaim>
-  readonly call: Call<A>
-}
-
-function handleHello(context: HandshakeCallContext<typeof hello>): HelloResponse {
-  const { options, claims, call } = context
+function handleHello(
+  options: AcceptorOptions,
+  claims: WeakMap<Connection, PendingClaim>,
+  call: Call<typeof hello>,
+): HelloResponse {
   const { connection, body: request } = call
   if (connection.handshakeStage !== 'new') {
     throw new VltavaError('INVALID_REQUEST', 'A connection says hello once.')
@@ -153,7 +149,7 @@ function handleHello(context: HandshakeCallContext<typeof hello>): HelloResponse
     { claimantName: caller, clusterId: request.clusterId },
   )
   if (peer === null) checkCallerRelease(request.software, null)
-  const proof = peer === null ? null : handlePeerIdentityClaim(context, peer, clusterId)
+  const proof = peer === null ? null : handlePeerIdentityClaim(options, request, peer, clusterId)
   if (proof === null) options.admission?.checkHello(connection, request.logsIn)
   if (proof !== null || request.logsIn) connection.awaitAuthentication()
   else connection.admit()
@@ -178,7 +174,8 @@ function handleHello(context: HandshakeCallContext<typeof hello>): HelloResponse
 }
 
 function handlePeerIdentityClaim(
-  { options, call }: HandshakeCallContext<typeof hello>,
+  options: AcceptorOptions,
+  request: RequestOf<typeof hello>,
   claim: PeerIdentityClaim,
   clusterId: ClusterId | null,
 ): { readonly transcript: ProofTranscript; readonly mac: Uint8Array } {
@@ -199,7 +196,7 @@ function handlePeerIdentityClaim(
     dialer: {
       nodeId: claim.nodeId,
       incarnationId: claim.incarnationId,
-      clusterId: call.body.clusterId,
+      clusterId: request.clusterId,
       // Copy the nonce: it is needed for the next handshake step, after the request buffer is released.
       nonce: new Uint8Array(claim.nonce),
     },
@@ -209,10 +206,10 @@ function handlePeerIdentityClaim(
 }
 
 function verifyClusterSecretProof(
-  context: HandshakeCallContext<typeof authenticate>,
+  options: AcceptorOptions,
+  claims: WeakMap<Connection, PendingClaim>,
+  { connection, body }: Call<typeof authenticate>,
 ): ResponseOf<typeof authenticate> {
-  const { options, claims, call } = context
-  const { connection, body } = call
   const transcript = claims.get(connection)
   // Allow only one authentication attempt per hello.
   claims.delete(connection)
@@ -245,4 +242,58 @@ function verifyClusterSecretProof(
 function wrongSecretError(dialer: NodeId, acceptor: NodeId): VltavaError {
   const detail = `Node ${dialer} does not have the cluster secret of node ${acceptor}.`
   return new VltavaError('AUTHENTICATION_FAILED', detail)
+}
+
+/** The most peers to track, since an unauthenticated caller can claim any node id. */
+const PEERS_MAX = 100
+
+const PERMANENT_ERRORS: ReadonlySet<string> = new Set([
+  'AUTHENTICATION_FAILED',
+  'INCONSISTENT_CLUSTER_ID',
+  'INVALID_REQUEST',
+  'INVALID_ARGUMENT',
+  'TLS_FAILED',
+  'UNSUPPORTED_VERSION',
+])
+
+/**
+ * Logs peer handshakes that fail permanently: wrong secret, wrong cluster, duplicate node id, too old a release. Nodes retry several times
+ * a second, so each peer and error code is logged only once.
+ */
+export class PeerFailureLog {
+  readonly #log: Log
+  readonly #loggedErrorCodes = new Map<NodeId, string>()
+  readonly #loggedClients = new Set<string>()
+
+  constructor(log: Log) {
+    this.#log = log
+  }
+
+  /** Logs a permanent handshake failure once. Ignores transient errors, such as a node being down. */
+  onHandshakeFailed(peer: NodeId, error: unknown, fields: LogFields): void {
+    if (!(error instanceof VltavaError)) return
+    const { code, message } = tlsFailureCause(error) ?? error
+    if (!PERMANENT_ERRORS.has(code) || this.#loggedErrorCodes.get(peer) === code) return
+    const [oldest] = this.#loggedErrorCodes.keys()
+    if (this.#loggedErrorCodes.size >= PEERS_MAX && oldest !== undefined)
+      this.#loggedErrorCodes.delete(oldest)
+    this.#loggedErrorCodes.set(peer, code)
+    const event = code === 'AUTHENTICATION_FAILED' ? 'peer-proof-wrong' : 'peer-refused'
+    this.#log.warn(event, { ...fields, code, reason: message })
+  }
+
+  /**
+   * Logs once for each host and client id that a client is too old. The operator may not know that it still runs, and it shows the refusal
+   * only after its timeouts. No entry is forgotten, because a caller that changes its id could then fill the log.
+   */
+  onClientRefused(remoteAddress: string, clientId: string, { code, message }: VltavaError): void {
+    const key = `${remoteAddress.replace(/:\d+$/, '')} ${clientId}`
+    if (this.#loggedClients.size >= PEERS_MAX || this.#loggedClients.has(key)) return
+    this.#loggedClients.add(key)
+    this.#log.warn('client-refused', { remoteAddress, clientId, code, reason: message })
+  }
+
+  onHandshakeSucceeded(peer: NodeId): void {
+    this.#loggedErrorCodes.delete(peer)
+  }
 }

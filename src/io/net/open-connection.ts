@@ -11,9 +11,9 @@ import { encodeBody } from '../../formats/protocol/wire/codec.ts'
 import { encodeFrame, FRAME_KIND } from '../../formats/protocol/wire/frame.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, NodeId } from '../../model/ids.ts'
-import { checkClusterId } from './cluster-id-check.ts'
 import { Connection, type PeerIdentity, type RequestChannel } from './connection.ts'
 import { subprotocolsOffering } from './early-hello.ts'
+import { CLUSTER_REMEDY, checkClusterId, checkServerRelease } from './handshake-checks.ts'
 import type { AskToRejoin, HistoryGate } from './history-gate.ts'
 import {
   checkClusterSecret,
@@ -22,7 +22,6 @@ import {
   type ProofTranscript,
   WRONG_SECRET_CLOSE_REASON,
 } from './peer-proof.ts'
-import { CLUSTER_REMEDY, checkServerRelease } from './release-check.ts'
 import { FIRST_CORRELATION_ID } from './request-table.ts'
 import type { Router } from './router.ts'
 import type { Transport } from './transport.ts'
@@ -147,7 +146,7 @@ async function performHandshake(
     if (server.isBroker) await options.logIn?.(connection, remainingMs)
     return server
   }
-  const transcript = verifyServerProof({ options, asPeer, claim, server })
+  const transcript = verifyServerProof(options, asPeer, claim, server)
   const recoveryId = server.proof?.recoveryId ?? null
   const { mac, secret } = asPeer
   const proof = { mac: computeProof({ mac, secret, prover: 'dialer', transcript }) }
@@ -171,13 +170,12 @@ function createPeerIdentityClaim(asPeer: PeerCredentials): PeerIdentityClaim {
   return { nodeId, incarnationId, expectedNodeId, nonce: freshNonce(random), recoveryId }
 }
 
-function verifyServerProof(input: {
-  readonly options: OpenOptions
-  readonly asPeer: PeerCredentials
-  readonly claim: PeerIdentityClaim
-  readonly server: HelloResponse
-}): ProofTranscript {
-  const { options, asPeer, claim, server } = input
+function verifyServerProof(
+  options: OpenOptions,
+  asPeer: PeerCredentials,
+  claim: PeerIdentityClaim,
+  server: HelloResponse,
+): ProofTranscript {
   const { mac, secret } = asPeer
   const { nodeId, incarnationId, clusterId, proof } = server
   if (nodeId !== claim.expectedNodeId) {

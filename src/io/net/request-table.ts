@@ -12,7 +12,7 @@ import { untilNextTickMs } from '../../base/ticks.ts'
 import type { AnyApi } from '../../formats/protocol/api.ts'
 import type { Frame } from '../../formats/protocol/wire/frame.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { TransferMonitor } from './link/transfer-monitor.ts'
+import type { TransferMonitor } from './transfer-monitor.ts'
 
 interface PendingRequest {
   readonly api: AnyApi

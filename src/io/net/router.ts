@@ -16,8 +16,6 @@ import { REQUESTS_IN_FLIGHT_MAX } from '../../model/limits.ts'
 import type { SentCloseCodeName } from './close-codes.ts'
 import type { Connection, Dispatcher, OutgoingMessage, ReceivedMessage } from './connection.ts'
 import { PendingResponse } from './pending-response.ts'
-import type { SendPush } from './pushes.ts'
-import type { MeteredCall, QuotaClass, QuotaEnforcer } from './quota-enforcer.ts'
 
 /** A request as passed to its handler. Take the caller's identity from the connection, never from the body. */
 export interface Call<A extends AnyApi> extends ReceivedMessage<RequestOf<A>> {
@@ -26,6 +24,16 @@ export interface Call<A extends AnyApi> extends ReceivedMessage<RequestOf<A>> {
   readonly apiVersion: number
   readonly response: PendingResponse
 }
+
+/**
+ * Sends one push, and resolves to whether another may follow (ADR 105). A fetch can allow pushes up to a limit, its window: bytes for a
+ * consumer or a follower, and free slots for a queue's worker. The broker may then send new records as they arrive, without waiting for the
+ * next fetch.
+ * @param build resolves to null if there is nothing to send
+ */
+export type SendPush<Message> = (
+  build: (response: PendingResponse) => Message | null | Promise<Message | null>,
+) => Promise<boolean>
 
 export interface HandlerResponse<Body> extends OutgoingMessage<Body> {
   /**
@@ -49,6 +57,35 @@ export interface HandlerOptions {
   readonly closeAfterError?: SentCloseCodeName
   /** Default: `request`. */
   readonly quota?: QuotaClass
+}
+
+/**
+ * How a request is throttled when its client is over quota.
+ * - `produce`, `fetch`, `read` (a point read): also charged by bytes.
+ * - `priority`: delayed only briefly and never rejected, so that group members stay alive and a quota can be lifted.
+ * - `exempt`: never delayed, or unauthenticated clients could use up a quota that all logins share.
+ */
+export type QuotaClass = 'produce' | 'fetch' | 'read' | 'request' | 'priority' | 'exempt'
+
+export interface MeteredCall {
+  readonly connection: Connection
+  readonly frame: Frame
+  readonly api: AnyApi
+  readonly body: unknown
+  readonly quota: QuotaClass
+}
+
+export interface MeteredResponse<Body = unknown> extends OutgoingMessage<Body> {
+  /** The bytes that were searched for this response. Not sent: the quota counts them if they exceed the payload. */
+  readonly scannedBytes?: number
+}
+
+/** Applies client quotas for the router. Requests from peers bypass it. */
+export interface QuotaEnforcer {
+  /** Calls `serve` now or after a delay, possibly with reduced limits in the body, or sends an error response itself. */
+  admit(call: MeteredCall, serve: (body: unknown) => void): void
+  /** Called just before a response is sent. Returns the throttle time in milliseconds. */
+  recordResponse(call: MeteredCall, response: MeteredResponse): number
 }
 
 interface RoutedCall extends MeteredCall {
@@ -110,7 +147,7 @@ export class Router implements Dispatcher {
       checkCall(frame, route)
       this.#decodeAndApplyQuota(connection, frame, route)
     } catch (error) {
-      this.#fail({ connection, frame, route, error })
+      this.#fail({ connection, frame, route }, error)
     }
   }
 
@@ -127,7 +164,7 @@ export class Router implements Dispatcher {
     const { connection, frame, route } = call
     if (!connection.inboundRequests.begin()) {
       const detail = `${REQUESTS_IN_FLIGHT_MAX} requests of this connection are being served already.`
-      this.#fail({ ...call, error: new VltavaError('SERVER_BUSY', detail) })
+      this.#fail(call, new VltavaError('SERVER_BUSY', detail))
       return
     }
     const { payload, apiVersion } = frame
@@ -139,7 +176,7 @@ export class Router implements Dispatcher {
       if (result instanceof Promise) this.#awaitHandler(call, result, response)
       else this.#respond(call, result)
     } catch (error) {
-      this.#fail({ ...call, error })
+      this.#fail(call, error)
     } finally {
       if (!isAsync) {
         connection.inboundRequests.end()
@@ -162,14 +199,14 @@ export class Router implements Dispatcher {
         try {
           this.#respond(call, result)
         } catch (error) {
-          this.#fail({ ...call, error })
+          this.#fail(call, error)
         }
         response.finish()
       },
       (error: unknown) => {
         connection.inboundRequests.releasePayloadMemory(frame)
         connection.inboundRequests.end()
-        this.#fail({ ...call, error })
+        this.#fail(call, error)
         response.finish()
       },
     )
@@ -190,7 +227,7 @@ export class Router implements Dispatcher {
     connection.respond(api, frame, result, 0, FRAME_KIND.openResponse)
     result.push(this.#pushSender(call)).then(
       () => connection.endPushes(frame),
-      (error: unknown) => this.#fail({ ...call, error }),
+      (error: unknown) => this.#fail(call, error),
     )
   }
 
@@ -227,13 +264,8 @@ export class Router implements Dispatcher {
     if (isNew) connection.close('HELLO_EXPECTED')
   }
 
-  #fail(failure: {
-    readonly connection: Connection
-    readonly frame: Frame
-    readonly route: Route | undefined
-    readonly error: unknown
-  }): void {
-    const { connection, frame, route, error } = failure
+  #fail(call: { connection: Connection; frame: Frame; route: Route | undefined }, error: unknown): void {
+    const { connection, frame, route } = call
     if (error instanceof AssertionError) throw error
     if (!(error instanceof VltavaError)) {
       const { remoteAddress } = connection

@@ -7,7 +7,7 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { untilNextTickMs } from '../../base/ticks.ts'
 import type { Connection } from './connection.ts'
-import { MIN_PROGRESS_BYTES } from './link/transfer-monitor.ts'
+import { MIN_PROGRESS_BYTES } from './transfer-monitor.ts'
 import type { LivenessSignals } from './transport.ts'
 
 /** The interval between liveness checks, and thus between attempts to replace a silent connection. */

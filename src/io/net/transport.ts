@@ -9,7 +9,7 @@ import type { ListenerTls, TlsCredentials, TlsInfo } from './tls.ts'
 export const SUBPROTOCOL = 'vltava.v1'
 
 export interface CloseReason {
-  /** A code of io/net/close-codes.ts or of the WebSocket layer. */
+  /** A code of close-codes.ts or of the WebSocket layer. */
   readonly code: number
   readonly reason: string
   /** The underlying platform error, if any; for logs. */
@@ -184,4 +184,17 @@ export interface Listener {
 export interface ListenerFactory {
   /** @throws VltavaError INVALID_ARGUMENT when listening fails: the address is in use, not local or not permitted */
   listen(options: ListenOptions): Promise<Listener>
+}
+
+export function toSecureUrl(url: string): string {
+  return url.replace(/^ws:/i, 'wss:')
+}
+
+/** Forces TLS for every address. Metadata and voter lists may still contain ws:// URLs, which must not cause a downgrade. */
+export function withForcedTls(transport: Transport): Transport {
+  return { connect: (url, options) => transport.connect(toSecureUrl(url), options) }
+}
+
+export function withCredentials(transport: Transport, credentials: () => TlsCredentials): Transport {
+  return { connect: (url, options) => transport.connect(url, { ...options, credentials: credentials() }) }
 }

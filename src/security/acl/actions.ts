@@ -2,7 +2,7 @@
 // quota class. A native API and its Kafka counterpart share one action, so they cannot drift apart.
 import type { Operation } from '../../core/security/operations.ts'
 import type { WireError } from '../../formats/protocol/error-schema.ts'
-import type { QuotaClass } from '../../io/net/quota-enforcer.ts'
+import type { QuotaClass } from '../../io/net/router.ts'
 import type { TopicId } from '../../model/ids.ts'
 import type { Permissions } from './permissions.ts'
 

@@ -6,7 +6,7 @@ import {
   type ResolvedQuota,
   resolveQuota,
 } from '../../core/security/quotas.ts'
-import type { QuotaClass } from '../../io/net/quota-enforcer.ts'
+import type { QuotaClass } from '../../io/net/router.ts'
 import { PRINCIPAL_MAX_CHARACTERS } from '../../model/limits.ts'
 import { userNameOf } from '../../model/login.ts'
 import type { Quota } from '../../model/quotas.ts'

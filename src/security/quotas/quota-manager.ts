@@ -5,7 +5,7 @@
 
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { QuotaBudgets, QuotaUserNameResolver } from '../../core/security/quotas.ts'
-import type { QuotaClass } from '../../io/net/quota-enforcer.ts'
+import type { QuotaClass } from '../../io/net/router.ts'
 import { type FetchRequestLimits, QuotaAccount } from './account.ts'
 import { ConnectionLimits, type ConnectionLimitsOptions } from './connection-limits.ts'
 import { type DelayedRequest, DelayedRequests, type DelayQueue } from './delayed-requests.ts'

@@ -9,8 +9,7 @@ import {
   isWildcardUrl,
   parseServerUrl,
 } from '../../io/net/server-address.ts'
-import { toSecureUrl } from '../../io/net/tls-transport.ts'
-import type { Listener } from '../../io/net/transport.ts'
+import { type Listener, toSecureUrl } from '../../io/net/transport.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { ClientListener, ListenerProtocol } from '../../model/listeners/advertised-listeners.ts'
 import {

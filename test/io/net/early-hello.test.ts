@@ -4,7 +4,7 @@ import {
   earlyHelloIn,
   subprotocolsOffering,
 } from '../../../src/io/net/early-hello.ts'
-import { FrameReadBuffers } from '../../../src/io/net/node/frame-reads.ts'
+import { FrameReadBuffers } from '../../../src/io/net/node/ws-payloads.ts'
 
 test.each([1, 2, 3, 384])('a hello of %i bytes -> arrives whole, after the plain subprotocol', (length) => {
   const hello = Uint8Array.from({ length }, (_, i) => 255 - i)

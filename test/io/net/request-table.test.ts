@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest'
 import { fetch } from '../../../src/formats/protocol/fetch.ts'
-import { TransferMonitor } from '../../../src/io/net/link/transfer-monitor.ts'
 import { RequestTable } from '../../../src/io/net/request-table.ts'
+import { TransferMonitor } from '../../../src/io/net/transfer-monitor.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { parseOrigin } from '../../../src/io/net/web-origin.ts'
+import { parseOrigin } from '../../../src/io/net/server-address.ts'
 
 describe('web origins', () => {
   it.each([

@@ -68,9 +68,9 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: 'pages of any origin may connect',
     item: 'SEC-05',
     edit: {
-      file: 'src/io/net/node/upgrade-check.ts',
-      text: 'if (!isAllowedOrigin({ origin, host, allowedOrigins })) {',
-      replacement: 'if (!isAllowedOrigin({ origin, host, allowedOrigins }) && host === "") {',
+      file: 'src/io/net/node/ws-listener.ts',
+      text: 'if (!isAllowedOrigin(origin, host, allowedOrigins)) {',
+      replacement: 'if (!isAllowedOrigin(origin, host, allowedOrigins) && host === "") {',
     },
     killer: {
       kind: 'tests',

@@ -1,6 +1,5 @@
 import type { FrameHandlers } from '../frame-stream.ts'
-import { freeSocketRead } from './array-buffers.ts'
-import type { ReceiveBufferPool } from './receive-buffer-pool.ts'
+import { freeSocketRead, type ReceiveBufferPool } from './receive-buffer-pool.ts'
 
 const SIZE_PREFIX_BYTES = 4
 

@@ -11,7 +11,6 @@
 import type { ReceiveBuffers } from '../../../base/receive-buffers.ts'
 import type { MemoryUse } from '../../../model/memory-budgets.ts'
 import { setImmediate } from '../../platform/node/node-clock.ts'
-import { freeMemory, moveMemory } from './array-buffers.ts'
 
 /** Smaller buffers are cheaper to allocate than to track. */
 export const POOLED_MIN_BYTES = 16 * 1024
@@ -177,4 +176,35 @@ export class ReceiveBufferPool implements ReceiveBuffers {
 function roundUp(sizeBytes: number): number {
   const stepBytes = 2 ** (31 - Math.clz32(sizeBytes)) / SIZE_CLASSES_PER_DOUBLING
   return Math.ceil(sizeBytes / stepBytes) * stepBytes
+}
+
+/**
+ * The functions below move or free a buffer's memory at once, without waiting for the garbage collector. They detach the buffer, which
+ * makes all its views empty. So a view that was kept by mistake can never show other data. Node 20 has no `ArrayBuffer.prototype.transfer`,
+ * and gets `structuredClone` instead.
+ */
+type Detachable = ArrayBufferLike & { transfer?(byteLength?: number): ArrayBuffer }
+
+/** Moves the memory to a new ArrayBuffer without a copy. Returns null if the runtime cannot. */
+function moveMemory(buffer: Detachable): ArrayBufferLike | null {
+  try {
+    const moved = buffer.transfer?.() ?? structuredClone(buffer, { transfer: [buffer as ArrayBuffer] })
+    return buffer.byteLength === 0 ? moved : null
+  } catch {
+    // Test runners remove `structuredClone`, or replace it by one that cannot transfer.
+    return null
+  }
+}
+
+/** Frees the memory now, so that the next allocation gets it. V8 would first let up to 64 MiB of dead buffers pile up. */
+function freeMemory(buffer: Detachable): void {
+  // Without `transfer`, move the memory to a new ArrayBuffer that nobody references. The next minor GC frees it.
+  if (buffer.transfer === undefined) moveMemory(buffer)
+  else buffer.transfer(0)
+}
+
+/** Frees the buffer of one socket read, unless that buffer has other bytes too. The caller must not have passed the read on. */
+export function freeSocketRead(read: Uint8Array): void {
+  const buffer: Detachable = read.buffer
+  if (read.length > 0 && read.length === buffer.byteLength) buffer.transfer?.(0)
 }

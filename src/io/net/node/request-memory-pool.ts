@@ -23,11 +23,6 @@ export interface PausableSocket {
   abort(): void
 }
 
-interface RequestMemoryOptions {
-  readonly clock: Clock
-  readonly maxBytes: number
-}
-
 /**
  * Cannot deadlock, because admitted requests never wait for memory: an admitted message is received completely (or aborted if it
  * is slow while others wait), and every request eventually completes.
@@ -40,7 +35,7 @@ export class RequestMemoryPool {
   readonly #messageStartMsByAccount = new Map<ConnectionMemoryAccount, number>()
   #isKeepaliveScheduled = false
 
-  constructor({ clock, maxBytes }: RequestMemoryOptions) {
+  constructor(clock: Clock, maxBytes: number) {
     this.#clock = clock
     this.#maxBytes = maxBytes
   }

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import type { SendQueue } from '../pending-response.ts'
-import type { WsFrameWriter } from './ws-frame-writer.ts'
+import type { WsFrameWriter } from './ws-frames.ts'
 
 const NO_BYTES = Buffer.alloc(0)
 const SMALL_WRITE_MAX_BYTES = 16 * 1024

@@ -1,14 +1,16 @@
 // Terminates TLS for a listener. The first byte distinguishes TLS from plaintext, so one port can serve both while a cluster
 // migrates to TLS (ADR 33).
+
+import type { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { createServer, type SecureContext, type Server, type TLSSocket } from 'node:tls'
 import { setTimerAfterIo } from '../../../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../../../base/clock.ts'
 import type { RateLimitedLog } from '../../../base/rate-limited-log.ts'
-import { TLS_HANDSHAKE_TIMEOUT_MS } from '../../../model/limits.ts'
+import { PRINCIPAL_MAX_CHARACTERS, TLS_HANDSHAKE_TIMEOUT_MS } from '../../../model/limits.ts'
+import { nameValidationError } from '../../../model/plain-name.ts'
 import { nextTick } from '../../platform/node/node-clock.ts'
 import type { ListenerTls, TlsCredentials, TlsInfo } from '../tls.ts'
-import { certificateName } from './certificate-name.ts'
 import { secureContextOptions } from './tls-credentials.ts'
 import {
   describeClientCertError,
@@ -179,4 +181,37 @@ export class TlsTerminator {
 
 function socketKey({ remoteAddress, remotePort, localAddress }: Socket): string {
   return `${remoteAddress} ${remotePort} ${localAddress}`
+}
+
+/**
+ * Node's label and the principal prefix for each supported type of subject alternative name, in order of preference. The prefix
+ * distinguishes a host called `admin` from the user `admin`.
+ */
+const ALTERNATIVE_NAMES = [
+  ['URI:', 'URI:'],
+  ['DNS:', 'DNS:'],
+  ['email:', 'email:'],
+  ['IP Address:', 'IP:'],
+] as const
+
+/**
+ * Derives the principal name (after `User:`) from a verified client certificate. ACLs store it, so it must be stable across
+ * releases.
+ *
+ * The subject, or else a subject alternative name (as service meshes issue). null if the certificate has neither.
+ */
+export function certificateName({ subject, subjectAltName }: X509Certificate): string | null {
+  // Node escapes the values as RFC 2253 says, but gives one RDN on each line, and in the opposite order.
+  if (subject) return subject.split('\n').reverse().join(',').replaceAll(' + ', '+')
+  // Node writes a name with a comma or another special character as a JSON string, and escapes the comma in it.
+  const entries = subjectAltName?.split(', ') ?? []
+  for (const [label, prefix] of ALTERNATIVE_NAMES) {
+    const written = entries.find((entry) => entry.startsWith(label))?.slice(label.length)
+    if (!written) continue
+    const value = written.startsWith('"') ? (JSON.parse(written) as string) : written
+    const name = label === 'URI:' && /^[a-z]+:\/\//.test(value) ? value : prefix + value
+    // Reject names that are invalid in an ACL, since no ACL could deny them.
+    return nameValidationError('', `User:${name}`, PRINCIPAL_MAX_CHARACTERS) === null ? name : null
+  }
+  return null
 }

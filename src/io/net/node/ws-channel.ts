@@ -1,12 +1,18 @@
 // A `Channel` over an open WebSocket in Node, for clients and nodes. The `ws` library handles control frames, fragments and closing. For
-// speed, messages are written past it (ws-frame-writer.ts), and most small ones are read past it (ws-frame-reader.ts). The channel adds
-// keepalives, a limit on the message size, and pauses while a quota applies or the node's memory for requests is used up.
+// speed, messages are written past it, and most small ones are read past it (ws-frames.ts). The channel adds keepalives, a limit on the
+// message size, and pauses while a quota applies or the node's memory for requests is used up.
 import type { Socket } from 'node:net'
 import type { WebSocket } from 'ws'
 import { assert } from '../../../base/assert.ts'
 import type { Clock, Timer } from '../../../base/clock.ts'
 import type { GeneratedCodecs } from '../../../formats/protocol/wire/generated-codecs.ts'
-import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../../model/limits.ts'
+import {
+  BUFFERED_CHUNKS_MAX,
+  CLOSE_TIMEOUT_MS,
+  MESSAGE_MAX_BYTES,
+  WEBSOCKET_FRAGMENTS_MAX,
+} from '../../../model/limits.ts'
+import { requireNodeEntry, withGlobalRequire } from '../../platform/node/node-modules.ts'
 import { CLOSE_CODES, sanitizeCloseReason } from '../close-codes.ts'
 import type { TlsInfo } from '../tls.ts'
 import type {
@@ -16,10 +22,8 @@ import type {
   LivenessSignals,
   RequestMemoryTracker,
 } from '../transport.ts'
-import { FrameHeaderParser } from './frame-header-parser.ts'
-import type { FrameReadBuffers } from './frame-reads.ts'
 import { Keepalive } from './keepalive.ts'
-import type { OutputBuffers } from './output-buffers.ts'
+import type { OutputBuffers } from './listening.ts'
 import type { ReceiveBufferPool } from './receive-buffer-pool.ts'
 import {
   ConnectionMemoryAccount,
@@ -27,10 +31,16 @@ import {
   type RequestMemoryPool,
 } from './request-memory-pool.ts'
 import { SocketSendQueue } from './socket-send-queue.ts'
-import { readWholeFramesDirectly } from './ws-frame-reader.ts'
-import { type CorkMode, type Masking, WsFrameWriter } from './ws-frame-writer.ts'
-import { MASK_BYTES } from './ws-mask.ts'
-import { assemblePayloads } from './ws-payload-assembler.ts'
+import {
+  type CorkMode,
+  FrameHeaderParser,
+  MASK_BYTES,
+  type Masking,
+  readWholeFramesDirectly,
+  WsFrameWriter,
+} from './ws-frames.ts'
+import { requireWs } from './ws-package.ts'
+import { assemblePayloads, type FrameReadBuffers } from './ws-payloads.ts'
 
 interface WsChannelOptions {
   /** An open WebSocket, paused until the channel is started. */
@@ -72,13 +82,11 @@ export class WsChannel implements Channel, LivenessSignals {
   readonly tls: TlsInfo | null
   readonly sendQueue: SocketSendQueue
   readonly codecs: GeneratedCodecs
+  readonly #options: WsChannelOptions
   readonly #ws: WebSocket
-  readonly #tcp: Socket
   readonly #socket: Socket
   readonly #writer: WsFrameWriter
   readonly #keepalive: Keepalive
-  readonly #reserveConnectionSlot: WsChannelOptions['admit']
-  readonly #onClosed: ((channel: WsChannel) => void) | undefined
   readonly #memoryPool: RequestMemoryPool | undefined
   readonly #outputBuffers: OutputBuffers | undefined
   readonly #readBuffers: FrameReadBuffers | null
@@ -90,7 +98,6 @@ export class WsChannel implements Channel, LivenessSignals {
   #messageMaxBytes = MESSAGE_MAX_BYTES
   #bytesSinceLastMessage = 0
   #pongCount = 0
-  readonly #clock: Clock
   readonly #pausedBy = { owner: false, memoryPool: false }
   #pausedKeepaliveTimer: Timer | null = null
   #closeTimer: Timer | null = null
@@ -99,17 +106,14 @@ export class WsChannel implements Channel, LivenessSignals {
 
   constructor(options: WsChannelOptions) {
     const { ws, socket, masking, clock } = options
+    this.#options = options
     this.#ws = ws
-    this.#clock = clock
     this.#socket = socket
-    this.#tcp = options.tcp
     this.tls = options.tls ?? null
     this.codecs = options.codecs
     this.remoteAddress = options.remoteAddress
     this.dialedUrl = options.dialedUrl ?? null
     this.earlyHello = options.earlyHello
-    this.#reserveConnectionSlot = options.admit
-    this.#onClosed = options.onClosed
     this.#memoryPool = options.memoryPool
     this.#outputBuffers = options.outputBuffers
     this.#readBuffers = options.readBuffers ?? null
@@ -186,7 +190,7 @@ export class WsChannel implements Channel, LivenessSignals {
    * Reserves a connection slot for a client or another node (`peer`), and starts to count a client's request memory. False if none is free.
    */
   admit(caller: 'client' | 'peer'): boolean {
-    if (this.#reserveConnectionSlot?.(caller) === false) return false
+    if (this.#options.admit?.(caller) === false) return false
     if (caller === 'client' && this.#memoryPool !== undefined) {
       this.#memoryAccount = new ConnectionMemoryAccount(this.#memoryPool, {
         pause: () => this.#setPausedBy('memoryPool', true),
@@ -225,7 +229,7 @@ export class WsChannel implements Channel, LivenessSignals {
 
   #keepAliveWhilePaused(): void {
     this.#sendKeepalive()
-    this.#pausedKeepaliveTimer = this.#clock.setTimer(PAUSED_KEEPALIVE_INTERVAL_MS, () =>
+    this.#pausedKeepaliveTimer = this.#options.clock.setTimer(PAUSED_KEEPALIVE_INTERVAL_MS, () =>
       this.#keepAliveWhilePaused(),
     )
   }
@@ -248,7 +252,7 @@ export class WsChannel implements Channel, LivenessSignals {
     this.#ws.close(code, sanitizeCloseReason(reason))
     // The `ws` library has its own close timeout, but it uses the global timers, which a test runner may have faked.
     if (this.#ws.readyState === this.#ws.CLOSING)
-      this.#closeTimer ??= this.#clock.setTimer(CLOSE_TIMEOUT_MS, () => this.#socket.destroy())
+      this.#closeTimer ??= this.#options.clock.setTimer(CLOSE_TIMEOUT_MS, () => this.#socket.destroy())
   }
 
   abort(reason?: CloseReason): void {
@@ -258,7 +262,7 @@ export class WsChannel implements Channel, LivenessSignals {
     const { writableEnded, writableLength, writableFinished } = this.#socket
     const isEnding = writableEnded && writableLength === 0 && !writableFinished
     // Without a reset, TCP would keep delivering messages that the caller may resend on another connection.
-    if (!isEnding) this.#tcp.resetAndDestroy()
+    if (!isEnding) this.#options.tcp.resetAndDestroy()
     this.#ws.terminate()
   }
 
@@ -321,6 +325,27 @@ export class WsChannel implements Channel, LivenessSignals {
       reason: sanitizeCloseReason(reason.toString('latin1')),
     }
     this.#handlers?.onClose(this.#error === undefined ? closeReason : { ...closeReason, error: this.#error })
-    this.#onClosed?.(this)
+    this.#options.onClosed?.(this)
   }
 }
+
+type WsLibrary = Pick<ReturnType<typeof requireWs>, 'WebSocket' | 'WebSocketServer'>
+
+/** Loads ws so that it also works in users' bundles and test runners. */
+export function loadWs(): WsLibrary {
+  const ws = withGlobalRequire(requireWs)
+  // Jest's jsdom environment resolves ws to its browser stub, which only throws.
+  return 'WebSocketServer' in ws ? ws : (requireNodeEntry('ws') as WsLibrary)
+}
+
+/** ws options for both client and server (SEC-01). */
+export const WS_OPTIONS = {
+  // Clients compress record batches themselves. Compression here would cost CPU and allow compression bombs.
+  perMessageDeflate: false,
+  maxPayload: MESSAGE_MAX_BYTES,
+  maxFragments: WEBSOCKET_FRAGMENTS_MAX,
+  maxBufferedChunks: BUFFERED_CHUNKS_MAX,
+  // UTF-8 validation is not needed: text messages are rejected, and close reasons are reduced to ASCII.
+  skipUTF8Validation: true,
+  closeTimeout: CLOSE_TIMEOUT_MS,
+} as const

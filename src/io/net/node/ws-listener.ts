@@ -1,11 +1,13 @@
-// A node's port for the native protocol. It is an HTTP server, optionally with TLS, that upgrades requests to WebSockets and hands them on
-// as channels. Plain HTTP requests, such as health checks, go to the listener's `httpHandler`.
+// A node's port for the native protocol. It is an HTTP server, optionally with TLS, that checks upgrade requests and hands their WebSockets
+// on as channels. Plain HTTP requests, such as those for health checks, metrics and the console, go to the listener's `httpHandler`.
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
-import type { Socket } from 'node:net'
+import { isIP, type Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import type { Duplex } from 'node:stream'
+import { TLSSocket } from 'node:tls'
 import type { WebSocket, WebSocketServer } from 'ws'
 import { type Deferred, deferred } from '../../../base/async/deferred.ts'
+import { andThen } from '../../../base/async/maybe-async.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'
 import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
@@ -21,25 +23,25 @@ import { nodeHttp } from '../../platform/node/node-modules.ts'
 import { CLOSE_CODES } from '../close-codes.ts'
 import { EARLY_HELLO_SUBPROTOCOL, earlyHelloIn } from '../early-hello.ts'
 import { guessProtocol } from '../protocol-guess.ts'
-import { type ListenerTls, TLS_PROBLEM_HEADER } from '../tls.ts'
-import { type Listener, type ListenerFactory, type ListenOptions, SUBPROTOCOL } from '../transport.ts'
-import type { ConnectionSlots } from './connection-slots.ts'
-import { serveHttp } from './http-server.ts'
-import { type ListenerSettings, listenOn, resolveCapacity } from './listening.ts'
-import type { OutputBuffers } from './output-buffers.ts'
-import type { ReceiveBufferPool } from './receive-buffer-pool.ts'
-import type { RequestMemoryPool } from './request-memory-pool.ts'
-import { type AcceptedSocket, TlsTerminator } from './tls-terminator.ts'
+import { isWildcardUrl, parseServerAddress, withoutBrackets } from '../server-address.ts'
+import { type ListenerTls, TLS_PROBLEM_HEADER, type TlsInfo } from '../tls.ts'
 import {
-  checkUpgrade,
-  dialedUrlFromHeaders,
-  offeredSubprotocols,
-  requestPath,
-  stripPathPrefix,
-  type UpgradeRejection,
-} from './upgrade-check.ts'
-import { WsChannel } from './ws-channel.ts'
-import { loadWs, WS_OPTIONS } from './ws-library.ts'
+  type AnyHttpResponse,
+  type HttpHandler,
+  type Listener,
+  type ListenerFactory,
+  type ListenOptions,
+  SUBPROTOCOL,
+} from '../transport.ts'
+import {
+  type ListenerCapacity,
+  type ListenerSettings,
+  listenOn,
+  type OutputBuffers,
+  resolveCapacity,
+} from './listening.ts'
+import { type AcceptedSocket, TlsTerminator } from './tls-terminator.ts'
+import { loadWs, WS_OPTIONS, WsChannel } from './ws-channel.ts'
 
 export class WsListenerFactory implements ListenerFactory {
   readonly #settings: ListenerSettings
@@ -61,10 +63,7 @@ class WsListener implements Listener {
   readonly #options: ListenOptions
   readonly #server: Server
   readonly #wss: WebSocketServer
-  readonly #slots: ConnectionSlots
-  readonly #memoryPool: RequestMemoryPool
-  readonly #outputBuffers: OutputBuffers
-  readonly #receiveBuffers: ReceiveBufferPool
+  readonly #capacity: ListenerCapacity
   /** Tracked here because ws's clientTracking is off. Bounded by the connection limit. */
   readonly #channels = new Set<WsChannel>()
   /** The sockets of declined upgrades, which the HTTP server no longer tracks. Bounded by the connection limit. */
@@ -99,13 +98,9 @@ class WsListener implements Listener {
     })
     this.#tlsTerminator = options.tls === undefined ? null : this.#terminateTls(options.tls)
     this.#server.maxHeadersCount = HTTP_HEADERS_MAX
-    const { connectionsMax, slots, memoryPool, outputBuffers, receiveBuffers } = resolveCapacity(settings)
-    this.#slots = slots
-    this.#memoryPool = memoryPool
-    this.#outputBuffers = outputBuffers
-    this.#receiveBuffers = receiveBuffers
-    this.#server.maxConnections = connectionsMax
-    this.#server.on('connection', (socket) => this.#slots.add(socket))
+    this.#capacity = resolveCapacity(settings)
+    this.#server.maxConnections = this.#capacity.connectionsMax
+    this.#server.on('connection', (socket) => this.#capacity.slots.add(socket))
     this.#server.on('clientError', (error, socket) => this.#onClientError(error, socket))
     this.#server.on('drop', () => this.#warnConnectionsDropped())
     this.#server.on('request', (request, response) => this.#serve(request, response))
@@ -218,7 +213,15 @@ class WsListener implements Listener {
     else if (barePrefix !== null && request.headers['sec-websocket-key'] === undefined)
       // The path is just a proxy's prefix. Redirect to it with a trailing slash, which the console's relative links need.
       response.writeHead(302, { Location: `${barePrefix}/`, Connection: 'close' }).end()
-    else serveHttp({ request, response, tls, handler, log: this.#log, outputBuffers: this.#outputBuffers })
+    else
+      serveHttp({
+        request,
+        response,
+        tls,
+        handler,
+        log: this.#log,
+        outputBuffers: this.#capacity.outputBuffers,
+      })
   }
 
   /**
@@ -255,6 +258,7 @@ class WsListener implements Listener {
   #accept(ws: WebSocket, request: IncomingMessage): void {
     const { socket } = request
     const { tcp, tls } = this.#tlsSockets.get(socket) ?? { tcp: socket, tls: null }
+    const { slots, memoryPool, outputBuffers, receiveBuffers } = this.#capacity
     // Pause the WebSocket, so that nothing is read before the channel is started.
     ws.pause()
     const channel = new WsChannel({
@@ -269,11 +273,11 @@ class WsListener implements Listener {
       dialedUrl: dialedUrlFromHeaders(request),
       earlyHello: earlyHelloIn(offeredSubprotocols(request)),
       clock: this.#clock,
-      memoryPool: this.#memoryPool,
-      outputBuffers: this.#outputBuffers,
-      receiveBuffers: this.#receiveBuffers,
+      memoryPool,
+      outputBuffers,
+      receiveBuffers,
       admit: (caller) => {
-        const isAdmitted = this.#slots.admit(tcp, caller)
+        const isAdmitted = slots.admit(tcp, caller)
         if (!isAdmitted) this.#warnConnectionsDropped()
         return isAdmitted
       },
@@ -339,4 +343,170 @@ function reachableAddress(): string {
     .filter(({ internal, address }) => !internal && !/^(fe80:|169\.254\.)/i.test(address))
   const found = addresses.find(({ family }) => family === 'IPv4') ?? addresses[0]
   return found?.address ?? '127.0.0.1'
+}
+
+const ORIGIN_IN_ERROR_MAX_CHARACTERS = 300
+
+interface UpgradeRejection {
+  readonly status: 400 | 403 | 404 | 503
+  readonly problem: string
+  readonly isAboutTls?: true
+}
+
+/**
+ * Checks the request with which a client opens a WebSocket: its path, its subprotocol, and for a browser the page's origin. Returns null if
+ * the upgrade is allowed. ws itself checks method, version and key.
+ */
+function checkUpgrade(request: IncomingMessage, options: ListenOptions): UpgradeRejection | null {
+  if (requestPath(request) !== '/') {
+    return { status: 404, problem: 'WebSockets are served at / and at the path of the advertised URL only' }
+  }
+  if (!offeredSubprotocols(request).includes(SUBPROTOCOL)) {
+    return { status: 400, problem: `the WebSocket subprotocol must be ${SUBPROTOCOL}` }
+  }
+  const { host, origin } = request.headers
+  // Node checks the Host header itself, except in upgrade requests.
+  if (host === undefined) return { status: 400, problem: 'the Host header is missing' }
+  if (origin === undefined) return null
+  // On a TLS-only port, reject http:// console origins: such a page is forged, and could use the user's client certificate.
+  const scheme = options.tls?.allowsPlain === false ? 'https:' : 'http'
+  const allowedConsoleOrigins = options.consoleOrigins?.().filter((url) => url.startsWith(scheme)) ?? []
+  const allowedOrigins = [...(options.allowedOrigins ?? []), ...allowedConsoleOrigins]
+  if (!isAllowedOrigin(origin, host, allowedOrigins)) {
+    return {
+      status: 403,
+      problem: `pages of ${origin.slice(0, ORIGIN_IN_ERROR_MAX_CHARACTERS)} may not connect; add this origin to the setting allowed.origins`,
+    }
+  }
+  return null
+}
+
+/**
+ * Browsers let any page open a WebSocket to any server and only report the page's origin (SEC-05). Same-origin pages are allowed
+ * if the host is an IP address or localhost. Other host names must be listed, because of DNS rebinding.
+ */
+function isAllowedOrigin(origin: string, host: string, allowedOrigins: readonly string[]): boolean {
+  if (allowedOrigins.includes(origin)) return true
+  if (!URL.canParse(origin)) return false
+  const page = new URL(origin)
+  const hostname = withoutBrackets(page.hostname)
+  return page.host === host && (hostname === 'localhost' || isIP(hostname) !== 0)
+}
+
+function requestPath(request: IncomingMessage): string {
+  const url = request.url ?? '/'
+  const query = url.indexOf('?')
+  return query === -1 ? url : url.slice(0, query)
+}
+
+/** Removes a proxy's prefix from the request's URL. Returns the prefix if it was the whole path, without a trailing slash. */
+function stripPathPrefix(request: IncomingMessage, prefixes: readonly string[] = []): string | null {
+  if (prefixes.length === 0) return null
+  const path = requestPath(request)
+  const prefix = prefixes.find((known) => path === known || path.startsWith(`${known}/`)) ?? ''
+  // A proxy that replaces /broker-1 with / turns /broker-1/ into //.
+  request.url = (request.url ?? '/').slice(prefix.length).replace(/^\/*/, '/')
+  return path === prefix ? prefix : null
+}
+
+/**
+ * The URL that a client connected to, from its Host header and, behind a TLS proxy, X-Forwarded-Proto. With port mapping, the
+ * port differs from the listener's. The URL affects only the responses to this client.
+ * @returns null if the header is invalid or a wildcard address
+ */
+function dialedUrlFromHeaders({ headers, socket }: IncomingMessage): string | null {
+  const { host = '' } = headers
+  const isSecure =
+    socket instanceof TLSSocket || /^(https|wss)$/i.test(String(headers['x-forwarded-proto'] ?? ''))
+  const url = host.includes('/') ? null : parseServerAddress(`${isSecure ? 'wss' : 'ws'}://${host}`)
+  return url === null || isWildcardUrl(url) ? null : url
+}
+
+function offeredSubprotocols(request: IncomingMessage): readonly string[] {
+  const offered = request.headers['sec-websocket-protocol'] ?? ''
+  return offered.split(',').map((name) => name.trim())
+}
+
+/** A weight of q=0 rejects the encoding (RFC 9110, 12.4.2). */
+const ACCEPTED_ENCODINGS = /\b(br|gzip)\b(?! ?; ?q=0(?!\.0*[1-9]))/g
+
+interface HttpExchange {
+  readonly request: IncomingMessage
+  readonly response: ServerResponse
+  readonly handler: HttpHandler | undefined
+  readonly tls: TlsInfo | null
+  readonly log: Log
+  /** Accounts for the memory of responses that wait in a socket. */
+  readonly outputBuffers: OutputBuffers
+}
+
+/**
+ * Serves a plain HTTP request with the node's `handler`, and responds itself to what that does not serve. Only GET and HEAD are supported,
+ * and bodies are not read.
+ */
+function serveHttp(exchange: HttpExchange): void {
+  const { request, response, log } = exchange
+  const onError = (error: unknown): void => {
+    log.error('http-request-failed', { path: requestPath(request), error })
+    if (response.headersSent) response.destroy()
+    else sendHttp(exchange, textResponse(500, 'the node hit an unexpected error; its log has the details'))
+  }
+  try {
+    const result = httpResponseTo(exchange)
+    if (result instanceof Promise) result.then((settled) => sendHttp(exchange, settled)).catch(onError)
+    else sendHttp(exchange, result)
+  } catch (error) {
+    onError(error)
+  }
+}
+
+function httpResponseTo(exchange: HttpExchange): AnyHttpResponse | Promise<AnyHttpResponse> {
+  const { request, response, handler } = exchange
+  const { method } = request
+  if (method !== 'GET' && method !== 'HEAD') {
+    response.setHeader('Allow', 'GET, HEAD')
+    // The request may have a body, which stays unread.
+    response.setHeader('Connection', 'close')
+    return textResponse(405, 'only GET and HEAD are served')
+  }
+  const path = requestPath(request)
+  const orDefault = (result: AnyHttpResponse | null): AnyHttpResponse => {
+    if (result !== null) return result
+    if (path !== '/') return textResponse(404, 'there is nothing at this path')
+    response.setHeader('Upgrade', 'websocket')
+    return textResponse(
+      426,
+      `this is a Vltava node: connect with a WebSocket of the subprotocol ${SUBPROTOCOL}`,
+    )
+  }
+  // A WebSocket client whose Upgrade header a proxy has dropped needs an error, not the console page.
+  if (request.headers['sec-websocket-key'] !== undefined) return orDefault(null)
+  const encodings = String(request.headers['accept-encoding']).match(ACCEPTED_ENCODINGS) ?? []
+  const caller = {
+    tls: exchange.tls,
+    host: request.socket.remoteAddress,
+    authorization: request.headers.authorization,
+  }
+  const result = handler?.({ method, path, encodings, ...caller }) ?? null
+  return andThen(result, orDefault)
+}
+
+function textResponse(status: number, body: string): AnyHttpResponse {
+  return { status, body: `${body}\n`, contentType: 'text/plain; charset=utf-8' }
+}
+
+function sendHttp(exchange: HttpExchange, result: AnyHttpResponse): void {
+  const { request, response, outputBuffers } = exchange
+  const { socket } = request
+  const body = request.method === 'HEAD' ? '' : result.body
+  // Track the body's memory only at 'prefinish': a pipelined response reaches the socket only after the earlier ones.
+  response.once('prefinish', () => outputBuffers.add(socket, [body]))
+  response.writeHead(result.status, {
+    'Content-Type': result.contentType,
+    'Content-Length': Buffer.byteLength(result.body),
+    'Cache-Control': 'no-store',
+    'X-Content-Type-Options': 'nosniff',
+    ...result.headers,
+  })
+  response.end(body)
 }

@@ -1,30 +1,32 @@
-// Opens WebSocket channels from Node, with or without TLS. In this folder, ws-*.ts carry the native protocol over WebSocket,
-// frame-listener.ts, frame-socket.ts and frame-splitter.ts carry Kafka's size-prefixed frames, and tls-*.ts serve both.
+// Opens WebSocket channels from Node, with or without TLS. In this folder, ws-*.ts carry the native protocol over WebSocket, frame-*.ts
+// carry Kafka's size-prefixed frames, and tls-*.ts serve both.
 
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
+import type { SecureContext } from 'node:tls'
 import type { ClientOptions } from 'ws'
+import { connectWithDirectReads } from '../../../base/async/direct-reads.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { GeneratedCodecs } from '../../../formats/protocol/wire/generated-codecs.ts'
 import { VltavaError } from '../../../model/errors.ts'
+import { nodeNet, nodeTls } from '../../platform/node/node-modules.ts'
 import { formatHostPort, isLoopbackHost, parseServerUrl, type ServerUrl } from '../server-address.ts'
-import { TLS_PROBLEM_HEADER } from '../tls.ts'
+import { TLS_PROBLEM_HEADER, type TlsCredentials } from '../tls.ts'
 import { type Channel, type ConnectOptions, SUBPROTOCOL, type Transport } from '../transport.ts'
-import { connectWithReadBuffers, FrameReadBuffers } from './frame-reads.ts'
 import type { ReceiveBufferPool } from './receive-buffer-pool.ts'
-import { TlsDialer } from './tls-dialer.ts'
+import { secureContextOptions } from './tls-credentials.ts'
 import { describeClientHandshakeError } from './tls-problems.ts'
-import { WsChannel } from './ws-channel.ts'
-import { loadWs, WS_OPTIONS } from './ws-library.ts'
+import { loadWs, WS_OPTIONS, WsChannel } from './ws-channel.ts'
+import { FrameReadBuffers } from './ws-payloads.ts'
 
 const TLS_ERROR_MAX_CHARACTERS = 300
 
 export class WsTransport implements Transport {
   readonly #clock: Clock
   readonly #codecs = new GeneratedCodecs()
-  readonly #tls = new TlsDialer()
   readonly #ws = loadWs()
   readonly #receiveBuffers: ReceiveBufferPool | undefined
+  #cachedContext: { readonly from: TlsCredentials | undefined; readonly context: SecureContext } | null = null
 
   constructor(clock: Clock, receiveBuffers?: ReceiveBufferPool) {
     this.#receiveBuffers = receiveBuffers
@@ -41,9 +43,8 @@ export class WsTransport implements Transport {
       const readBuffers = address.isSecure ? null : new FrameReadBuffers(receiveBuffers)
       let sockets: { readonly socket: Socket; readonly tcp: Socket }
       const dial = (): Socket => {
-        const plain = readBuffers === null ? null : connectWithReadBuffers(readBuffers, address)
-        sockets =
-          plain === null ? this.#tls.dial(address, options.credentials) : { socket: plain, tcp: plain }
+        const plain = readBuffers === null ? null : dialPlain(readBuffers, address)
+        sockets = plain === null ? this.#dialTls(address, options.credentials) : { socket: plain, tcp: plain }
         return sockets.socket
       }
       const ws = new this.#ws.WebSocket(url, subprotocols, clientOptions(masking === 'zero-key', dial))
@@ -100,6 +101,35 @@ export class WsTransport implements Transport {
       if (signal?.aborted === true) onAbort()
     })
   }
+
+  /**
+   * Node verifies the chain and the host name before it sends any application data. Also returns the underlying TCP socket, since only that
+   * can be reset.
+   */
+  #dialTls({ host, port }: ServerUrl, credentials?: TlsCredentials): { socket: Socket; tcp: Socket } {
+    if (this.#cachedContext === null || this.#cachedContext.from !== credentials)
+      this.#cachedContext = {
+        from: credentials,
+        context: nodeTls().createSecureContext(secureContextOptions(credentials ?? {})),
+      }
+    const tcp = nodeNet().connect({ host, port, noDelay: true })
+    // Node verifies the certificate against this name. As in tls.connect, an empty `servername` only disables SNI.
+    const name = credentials?.servername || host
+    const socket = nodeTls().connect({
+      socket: tcp,
+      host: name,
+      secureContext: this.#cachedContext.context,
+      // RFC 6066 does not allow an IP address in SNI.
+      ...(nodeNet().isIP(name) === 0 && credentials?.servername !== '' ? { servername: name } : {}),
+      // NODE_TLS_REJECT_UNAUTHORIZED=0 affects only clients without TLS options.
+      ...(credentials === undefined ? {} : { rejectUnauthorized: credentials.skipsVerification !== true }),
+    })
+    return { socket, tcp }
+  }
+}
+
+function dialPlain(buffers: FrameReadBuffers, { host, port }: ServerUrl): Socket {
+  return connectWithDirectReads(buffers, (reads) => nodeNet().connect({ host, port, ...reads }))
 }
 
 function isRedirectToSlash(url: string, { statusCode = 0, headers }: IncomingMessage): boolean {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { TransferWindow } from '../../../../src/io/net/link/transfer-window.ts'
+import { TransferWindow } from '../../../../src/io/net/transfer-monitor.ts'
 
 const MB = 1_000_000
 

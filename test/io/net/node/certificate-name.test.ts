@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
-import { certificateName } from '../../../../src/io/net/node/certificate-name.ts'
+import { certificateName } from '../../../../src/io/net/node/tls-terminator.ts'
 import { LoginRig } from '../../../security/authentication/login-rig.ts'
 
 /** Without a subject, and with a DNS name, a URI, an email and an IP address. Only its names are read, so it may expire. */

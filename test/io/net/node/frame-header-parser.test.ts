@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
-import { FrameHeaderParser } from '../../../../src/io/net/node/frame-header-parser.ts'
+import { FrameHeaderParser } from '../../../../src/io/net/node/ws-frames.ts'
 import { MESSAGE_MAX_BYTES } from '../../../../src/model/limits.ts'
 import { clientFrame } from './raw-socket.ts'
 

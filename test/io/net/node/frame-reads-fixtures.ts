@@ -1,6 +1,6 @@
 import { expect } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
-import { FrameReadBuffers } from '../../../../src/io/net/node/frame-reads.ts'
+import { FrameReadBuffers } from '../../../../src/io/net/node/ws-payloads.ts'
 import { clientFrame } from './raw-socket.ts'
 
 /** Reads the stream as a socket does. @returns the chunks that were passed on. */

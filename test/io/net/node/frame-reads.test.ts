@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { FrameReadBuffers } from '../../../../src/io/net/node/frame-reads.ts'
+import { FrameReadBuffers } from '../../../../src/io/net/node/ws-payloads.ts'
 import { checkRandomCuts, framed, read } from './frame-reads-fixtures.ts'
 import { clientFrame } from './raw-socket.ts'
 

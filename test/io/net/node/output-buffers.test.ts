@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import { OutputBuffers, type SendingSocket } from '../../../../src/io/net/node/output-buffers.ts'
+import { OutputBuffers, type SendingSocket } from '../../../../src/io/net/node/listening.ts'
 
 const LIMIT_BYTES = 100_000
 

@@ -15,7 +15,7 @@ describe('intake', () => {
 
   beforeEach(() => {
     clock = new ManualClock()
-    intake = new RequestMemoryPool({ clock, maxBytes: MAX })
+    intake = new RequestMemoryPool(clock, MAX)
   })
 
   const client = () => {

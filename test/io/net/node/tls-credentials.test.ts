@@ -1,8 +1,11 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
 import { type ClientTls, resolveTls } from '../../../../src/client/common/client-options.ts'
-import { formatPem } from '../../../../src/io/net/node/pem-blocks.ts'
-import { parseCredentials, secureContextOptions } from '../../../../src/io/net/node/tls-credentials.ts'
+import {
+  formatPem,
+  parseCredentials,
+  secureContextOptions,
+} from '../../../../src/io/net/node/tls-credentials.ts'
 import type { TlsCredentials } from '../../../../src/io/net/tls.ts'
 import { DAY_MS, testCertificate } from '../../../support/certificates.ts'
 

@@ -183,13 +183,13 @@ describe('the certificate of a node', () => {
     const unchecked = /rejectUnauthorized(?!: true)|checkServerIdentity/
     // The gate judges client certificates itself, as the tests below show.
     expect(files.filter((path) => unchecked.test(readFileSync(`src/${path}`, 'utf8')))).toEqual([
-      normalize('io/net/node/tls-dialer.ts'),
       normalize('io/net/node/tls-terminator.ts'),
+      normalize('io/net/node/ws-transport.ts'),
     ])
     expect(
       files.filter((path) => readFileSync(`src/${path}`, 'utf8').includes('skipsVerification')).sort(),
     ).toEqual(
-      ['io/net/node/tls-dialer.ts', 'io/net/tls.ts', 'server/recovery/running-nodes.ts'].map((path) =>
+      ['io/net/node/ws-transport.ts', 'io/net/tls.ts', 'server/recovery/other-nodes.ts'].map((path) =>
         normalize(path),
       ),
     )

@@ -46,7 +46,7 @@ export async function accepted(withHandshake: Buffer = Buffer.alloc(0), receiveB
     clock,
     codecs: new GeneratedCodecs(),
     receiveBuffers,
-    memoryPool: new RequestMemoryPool({ clock, maxBytes: 100_000 }),
+    memoryPool: new RequestMemoryPool(clock, 100_000),
   })
   const messages: string[] = []
   const throughWs: unknown[] = []

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import { PassThrough, Writable } from 'node:stream'
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
-import { type CorkMode, WsFrameWriter } from '../../../../src/io/net/node/ws-frame-writer.ts'
+import { type CorkMode, WsFrameWriter } from '../../../../src/io/net/node/ws-frames.ts'
 
 /** @param calls gets the number of frames in each system call. */
 function writerOf(gathering: CorkMode, calls: number[]): WsFrameWriter {

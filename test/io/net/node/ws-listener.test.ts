@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { WebSocket } from 'ws'
 import { deferred } from '../../../../src/base/async/deferred.ts'
 import type { ListenerSettings } from '../../../../src/io/net/node/listening.ts'
-import { WS_OPTIONS } from '../../../../src/io/net/node/ws-library.ts'
+import { WS_OPTIONS } from '../../../../src/io/net/node/ws-channel.ts'
 import { WsListenerFactory } from '../../../../src/io/net/node/ws-listener.ts'
 import { WsTransport } from '../../../../src/io/net/node/ws-transport.ts'
 import {

@@ -2,19 +2,21 @@
 // caller's connection to the relaying node, and can hold several tunnels. The relaying node connects to the target and forwards messages
 // without decoding them. When either side closes it closes the other, so the target detects a dead caller as quickly as on a direct
 // connection.
-import type { Clock } from '../../../base/clock.ts'
-import { closeRelay, openRelay, relayMessage } from '../../../formats/protocol/relay.ts'
-import { VltavaError } from '../../../model/errors.ts'
-import type { NodeId } from '../../../model/ids.ts'
-import { OUTPUT_BUFFER_MAX_BYTES, RELAYS_PER_CONNECTION_MAX } from '../../../model/limits.ts'
-import type { Connection } from '../connection.ts'
-import type { Call, Router } from '../router.ts'
-import type { Channel, Transport } from '../transport.ts'
-import { RelayChannel } from './relay-channel.ts'
+
+import { assert } from '../../base/assert.ts'
+import type { Clock } from '../../base/clock.ts'
+import { closeRelay, openRelay, relayMessage } from '../../formats/protocol/relay.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { NodeId } from '../../model/ids.ts'
+import { MESSAGE_MAX_BYTES, OUTPUT_BUFFER_MAX_BYTES, RELAYS_PER_CONNECTION_MAX } from '../../model/limits.ts'
+import { CLOSE_CODES } from './close-codes.ts'
+import type { Connection } from './connection.ts'
+import type { Call, Router } from './router.ts'
+import type { Channel, ChannelHandlers, CloseReason, Transport } from './transport.ts'
 
 interface RelaysOptions {
   readonly clock: Clock
-  readonly router: Pick<Router, 'handle'>
+  readonly router: Router
   /** Opens a channel to another node, without a handshake. */
   readonly dial: (nodeId: NodeId) => Promise<Channel>
 }
@@ -113,5 +115,96 @@ export class Relays {
       for (const channel of [...channels.values()]) channel.onTunnelClosed()
     })
     return channels
+  }
+}
+
+const RELAY_ENDED: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: 'the relay ended' }
+
+interface RelayChannelOptions {
+  readonly clock: Clock
+  /** The connection that carries the tunnel, between the dialing node and the node that forwards its messages. */
+  readonly carrierConnection: Connection
+  readonly relayId: number
+  readonly remoteAddress: string
+  /** Called once, as soon as the channel stops accepting messages. */
+  readonly onEnded: () => void
+}
+
+/**
+ * One end of a tunnel, which looks like any other `Channel`. Each message travels as a one-way message on the carrier, with the tunnel's
+ * `relayId`. The dialer always sends first, so no message arrives before `start`. Close codes are not forwarded: the other end always sees
+ * ABNORMAL.
+ */
+class RelayChannel implements Channel {
+  readonly remoteAddress: string
+  readonly #options: RelayChannelOptions
+  #handlers: ChannelHandlers | null = null
+  #closeReason: CloseReason | null = null
+  #messageMaxBytes = MESSAGE_MAX_BYTES
+
+  constructor(options: RelayChannelOptions) {
+    this.#options = options
+    this.remoteAddress = options.remoteAddress
+  }
+
+  get isOpen(): boolean {
+    return this.#closeReason === null
+  }
+
+  get bufferedBytes(): number {
+    return this.#options.carrierConnection.bufferedBytes
+  }
+
+  start(handlers: ChannelHandlers): void {
+    assert(this.#handlers === null, 'a channel is started once')
+    this.#handlers = handlers
+    this.#reportClose()
+  }
+
+  limitMessages(maxBytes: number): void {
+    this.#messageMaxBytes = maxBytes
+  }
+
+  send(parts: readonly Uint8Array[]): void {
+    if (!this.isOpen) return
+    const { carrierConnection, relayId } = this.#options
+    try {
+      carrierConnection.notify(relayMessage, { relayId }, parts)
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+      this.close(CLOSE_CODES.MESSAGE_TOO_LARGE.code, error.message)
+    }
+  }
+
+  close(code: number, reason: string): void {
+    this.abort({ code, reason })
+  }
+
+  abort(reason: CloseReason = RELAY_ENDED): void {
+    if (!this.isOpen) return
+    const { carrierConnection, relayId } = this.#options
+    this.onTunnelClosed(reason)
+    carrierConnection.notify(closeRelay, { relayId })
+  }
+
+  receive(message: Uint8Array): void {
+    if (!this.isOpen) return
+    if (message.length <= this.#messageMaxBytes) this.#handlers?.onMessage(message)
+    else this.close(CLOSE_CODES.MESSAGE_TOO_LARGE.code, `a message of ${message.length} bytes`)
+  }
+
+  /** Called when the other end closes the tunnel, or the connection that carries it closes. */
+  onTunnelClosed(reason: CloseReason = RELAY_ENDED): void {
+    if (!this.isOpen) return
+    this.#closeReason = reason
+    this.#options.onEnded()
+    this.#reportClose()
+  }
+
+  #reportClose(): void {
+    const handlers = this.#handlers
+    const reason = this.#closeReason
+    if (handlers !== null && reason !== null)
+      this.#options.clock.afterPendingIo(() => handlers.onClose(reason))
   }
 }

@@ -1,6 +1,7 @@
-// Refuses the other end of a handshake if its release is too old. All other code therefore takes the requests and fields of 0.6.0 for
-// granted.
+// What both ends of a handshake check about the other: that it belongs to the same cluster, and that its release is not too old. All other
+// code therefore takes the requests and fields of 0.6.0 for granted.
 import { VltavaError } from '../../model/errors.ts'
+import type { ClusterId } from '../../model/ids.ts'
 
 /** A node's version of the API `raft-message` is the newest metadata version that it reads. */
 const OLDEST_SUPPORTED = { release: '0.6.0', apiKey: 60, apiVersion: 40 } as const
@@ -48,4 +49,19 @@ function tooOld(who: string, software: string, remedy: string): VltavaError {
   const release = TOO_OLD_SOFTWARE.test(software) ? software : `a release before ${OLDEST_SUPPORTED.release}`
   const detail = `${who} runs ${release}, but ${OLDEST_SUPPORTED.release} or later is needed. ${remedy}`
   return new VltavaError('UNSUPPORTED_VERSION', detail)
+}
+
+interface ClusterIdClaim {
+  /** Names the client or node in the mismatch error, which both ends of the connection see. */
+  readonly claimantName: string
+  /** null if the cluster id is not known yet. */
+  readonly clusterId: ClusterId | null
+}
+
+export function checkClusterId(one: ClusterIdClaim, other: ClusterIdClaim): void {
+  if (one.clusterId === null || other.clusterId === null || one.clusterId === other.clusterId) return
+  const detail =
+    `${one.claimantName} belongs to cluster ${one.clusterId}, ${other.claimantName} to cluster ${other.clusterId}. Check the addresses; ` +
+    'if both are right, one of the two has the data directory of another cluster.'
+  throw new VltavaError('INCONSISTENT_CLUSTER_ID', detail)
 }
