@@ -33,6 +33,20 @@ import { type ChaosOptions, type ChaosRunOptions, runChaos } from './chaos-run.t
 /** Messages are padded to this width to overwrite the progress line. */
 const PROGRESS_LINE_COLUMNS = 100
 
+const HOUR_MS = 3_600_000
+
+/** Settings that the chaos run assigns to each node, and that --set may not override. */
+const RESERVED_SETTINGS: readonly string[] = [
+  'node.id',
+  'log.dir',
+  'listener.host',
+  'listener.port',
+  'advertised.url',
+  'listeners',
+  'controller.quorum.voters',
+  'process.roles',
+]
+
 export interface RawChaosOptions {
   readonly duration: string
   readonly interval: string
@@ -144,20 +158,6 @@ async function runWithProgress(
     progress.end()
   }
 }
-
-const HOUR_MS = 3_600_000
-
-/** Settings that the chaos run assigns to each node, and that --set may not override. */
-const RESERVED_SETTINGS: readonly string[] = [
-  'node.id',
-  'log.dir',
-  'listener.host',
-  'listener.port',
-  'advertised.url',
-  'listeners',
-  'controller.quorum.voters',
-  'process.roles',
-]
 
 export function parseChaosOptions(given: RawChaosOptions): ChaosOptions {
   const integer = (

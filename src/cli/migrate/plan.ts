@@ -61,6 +61,33 @@ export interface PlanOptions extends SideOptions, SelectionOptions {
   readonly dir: string
 }
 
+export interface Inventory {
+  readonly topics: readonly DescribedTopic[]
+  readonly groups: readonly GroupListing[]
+  readonly acls: Listed<KafkaAcl>
+  readonly users: Listed<string>
+  readonly quotas: Listed<string>
+  readonly hasTransactions: boolean
+  readonly targetTopics: ReadonlyMap<string, DescribedTopic>
+  readonly targetBrokers: number
+}
+
+interface PlannedTopic extends NewTopic {
+  readonly exists: boolean
+  /** The configs to set on the target once the copy has ended. */
+  readonly configsAfterSwitch: ConfigValues
+}
+
+export interface MigrationPlan {
+  readonly topics: readonly PlannedTopic[]
+  readonly groups: readonly string[]
+  /** DENY before ALLOW, so that an interrupted run never grants more than the source does. */
+  readonly acls: readonly Acl[]
+  readonly warnings: Findings
+  /** With any of these, nothing is applied. */
+  readonly blockers: Findings
+}
+
 export function runPlan(options: PlanOptions, terminal: Terminal): Promise<number> {
   const selection = parseSelection(options)
   const files = new MigrationFiles(options.dir)
@@ -112,33 +139,6 @@ async function takeInventory(sides: Sides, selection: Selection): Promise<Invent
     targetTopics,
     targetBrokers: sides.target.brokerCount,
   }
-}
-
-export interface Inventory {
-  readonly topics: readonly DescribedTopic[]
-  readonly groups: readonly GroupListing[]
-  readonly acls: Listed<KafkaAcl>
-  readonly users: Listed<string>
-  readonly quotas: Listed<string>
-  readonly hasTransactions: boolean
-  readonly targetTopics: ReadonlyMap<string, DescribedTopic>
-  readonly targetBrokers: number
-}
-
-interface PlannedTopic extends NewTopic {
-  readonly exists: boolean
-  /** The configs to set on the target once the copy has ended. */
-  readonly configsAfterSwitch: ConfigValues
-}
-
-export interface MigrationPlan {
-  readonly topics: readonly PlannedTopic[]
-  readonly groups: readonly string[]
-  /** DENY before ALLOW, so that an interrupted run never grants more than the source does. */
-  readonly acls: readonly Acl[]
-  readonly warnings: Findings
-  /** With any of these, nothing is applied. */
-  readonly blockers: Findings
 }
 
 type Report = Pick<MigrationPlan, 'warnings' | 'blockers'>

@@ -96,7 +96,7 @@ export function ownVoterUrl({ peers, integers }: ListenerConfig): string | null 
   return peers?.find(({ nodeId }) => nodeId === integers['node.id'])?.url ?? null
 }
 
-export function describeListener({ protocol, name }: Pick<ClientListener, 'protocol' | 'name'>): string {
+export function describeListener({ protocol, name }: ClientListener): string {
   return `${protocol === 'kafka' ? 'Kafka ' : ''}listener${name === null ? '' : ` ${name}`}`
 }
 

@@ -236,7 +236,7 @@ interface OwnListeners {
  * Fenced brokers do not count: a broker's listeners are recorded no later than its unfencing.
  */
 export function missingListenerWarnings(
-  { brokers }: Pick<ClusterImage, 'brokers'>,
+  { brokers }: ClusterImage,
   { nodeId, listeners }: OwnListeners,
 ): readonly string[] {
   const own = brokers.get(nodeId)
@@ -260,10 +260,7 @@ export function missingListenerWarnings(
 }
 
 /** Returns a function for each new image, which logs a warning when it first applies. */
-export function missingListenerLogger(
-  log: Log,
-  own: OwnListeners,
-): (image: Pick<ClusterImage, 'brokers'>) => void {
+export function missingListenerLogger(log: Log, own: OwnListeners): (image: ClusterImage) => void {
   let logged: readonly string[] = []
   return (image) => {
     const warnings = missingListenerWarnings(image, own)

@@ -21,6 +21,7 @@ import {
   type MetricDefinition,
   type MetricsSource,
   type Sample,
+  topicCounter,
   type ValueOf,
 } from './metric-definition.ts'
 
@@ -35,22 +36,6 @@ function leaderCountMetric(
 
 function kafkaNamedTopicCounter(name: string, help: string, counter: keyof TopicCounters): MetricDefinition {
   return topicCounter(`kafka_server_brokertopicmetrics_${name}_total`, help, counter)
-}
-
-function topicCounter(name: string, help: string, counter: keyof TopicCounters): MetricDefinition {
-  return {
-    name,
-    help,
-    type: 'counter',
-    labels: ['topic'],
-    *samples({ broker }) {
-      if (broker === null) return
-      for (const [topicId, counters] of broker.counters.topics) {
-        const topic = broker.image.topics.get(topicId)
-        if (topic !== undefined) yield { labels: { topic: topic.name }, value: counters[counter] }
-      }
-    },
-  }
 }
 
 /** The largest follower lag on this broker, in records behind the high watermark that the leader last reported. */
@@ -72,7 +57,7 @@ export const BROKER_METRICS: readonly MetricDefinition[] = [
   leaderCountMetric(
     'kafka_server_replicamanager_underreplicatedpartitions',
     'Partitions led here whose in-sync set lacks a replica.',
-    isUnderReplicated,
+    ({ image }) => isUnderReplicated(image),
   ),
   leaderCountMetric(
     'kafka_server_replicamanager_underminisrpartitioncount',
@@ -310,7 +295,7 @@ export const PARTITION_METRICS: readonly MetricDefinition[] = [
   metricNeedingFreshMetadata(
     'kafka_topic_partition_under_replicated_partition',
     '1 when the in-sync set lacks a replica.',
-    (partition) => (isUnderReplicated(partition) ? 1 : 0),
+    ({ image }) => Number(isUnderReplicated(image)),
   ),
   replicaMetric(
     'vltava_replica_lag_records',

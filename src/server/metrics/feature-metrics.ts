@@ -5,7 +5,13 @@ import type { TargetCount } from '../../broker/timers/timer-shard.ts'
 import { blockCountOf, blockPosition } from '../../core/keys/runs.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import { countWhere, leaderPartitions, partitionLabels } from './hosted-partitions.ts'
-import { brokerCounter, brokerGauge, type MetricDefinition, topicSumGauge } from './metric-definition.ts'
+import {
+  brokerCounter,
+  brokerGauge,
+  type MetricDefinition,
+  topicCounter,
+  topicSumGauge,
+} from './metric-definition.ts'
 
 function oldestOpenSeconds(broker: BrokerNode): number {
   const nowMs = broker.environment.clock.wallMs()
@@ -144,18 +150,7 @@ function indexGauge(name: string, help: string, valueOfIndex: (index: KeyIndex) 
 
 /** A counter for each topic. Most topics never get requests by key, so a series begins with its first count. */
 function keyCounter(name: string, help: string, counter: keyof TopicCounters): MetricDefinition {
-  return {
-    name,
-    help,
-    type: 'counter',
-    labels: ['topic'],
-    *samples({ broker }) {
-      for (const [topicId, { [counter]: value }] of broker?.counters.topics ?? []) {
-        const topic = broker?.image.topics.get(topicId)?.name
-        if (topic !== undefined && value > 0) yield { labels: { topic }, value }
-      }
-    },
-  }
+  return topicCounter(name, help, counter, false)
 }
 
 /** Key indexes, and what they serve: reads by key, conditional appends, deduplication by id, and erasures. */

@@ -37,7 +37,7 @@ export function* leaderPartitions(broker: BrokerNode | null): Iterable<LeaderPar
   }
 }
 
-export function isUnderReplicated({ image }: Pick<HostedPartition, 'image'>): boolean {
+export function isUnderReplicated(image: PartitionImage): boolean {
   // Replicas that a reassignment is adding are expected to be outside the ISR.
   return image.isr.length < nonObserverReplicas(image).length - addingReplicas(image).length
 }

@@ -3,6 +3,7 @@
 // controller.
 import { createRequire } from 'node:module'
 import type { BrokerNode } from '../../broker/broker-node.ts'
+import type { TopicCounters } from '../../broker/common/broker-counters.ts'
 import type { ClusterHealth } from '../../client/admin/health/health-report.ts'
 import type { ControllerNode } from '../../controller/controller-node.ts'
 import type { ListenerCapacity } from '../../io/net/node/listening.ts'
@@ -95,6 +96,28 @@ export function topicSumGauge(
       for (const [topic, value] of broker === null ? [] : read(broker))
         sums.set(topic, (sums.get(topic) ?? 0) + value)
       return [...sums].map(([topic, value]) => ({ labels: { topic }, value }))
+    },
+  }
+}
+
+export function topicCounter(
+  name: string,
+  help: string,
+  counter: keyof TopicCounters,
+  reportsZero = true,
+): MetricDefinition {
+  return {
+    name,
+    help,
+    type: 'counter',
+    labels: ['topic'],
+    *samples({ broker }) {
+      if (broker === null) return
+      for (const [topicId, counters] of broker.counters.topics) {
+        const topic = broker.image.topics.get(topicId)
+        const value = counters[counter]
+        if (topic !== undefined && (reportsZero || value > 0)) yield { labels: { topic: topic.name }, value }
+      }
     },
   }
 }

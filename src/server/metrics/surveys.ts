@@ -167,7 +167,7 @@ function topicHealth(topic: TopicImage): TopicHealthRow {
     if (image.leader === null) counts.offline++
     else {
       const spare = image.isr.length - minIsrOf(image)
-      const lacksReplica = isUnderReplicated({ image })
+      const lacksReplica = isUnderReplicated(image)
       if (lacksReplica) counts.underReplicated++
       if (spare === 0) counts.atMinimum++
       if (spare < 0) counts.belowMinimum++

@@ -28,7 +28,7 @@ interface VitalsMonitorOptions {
   readonly nodeId: NodeId
   readonly tasks: TaskScope
   readonly log: Log
-  readonly directory: Pick<LogDirectory, 'meter' | 'probe'>
+  readonly directory: LogDirectory
   readonly roundTripTimeoutMs: number
   readonly connectPeer: ConnectPeer
   readonly image: () => ClusterImage | null

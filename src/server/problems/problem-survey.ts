@@ -40,7 +40,7 @@ const CONTROLLER_TIMEOUT_MS = 1_000
 
 interface ProblemSurveyOptions extends MetricsSource {
   readonly nodeId: NodeId
-  readonly directory: Pick<LogDirectory, 'isDiskSpaceLow'>
+  readonly directory: LogDirectory
   readonly tlsProblems: () => readonly NodeFinding[]
   /** Reports a node that still serves the history from before a forced recovery of its cluster. */
   readonly historyProblems: () => readonly NodeFinding[]
