@@ -1,27 +1,19 @@
-import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import type { TaskScope } from '../base/async/task-scope.ts'
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
-import {
-  type ClusterImage,
-  isBrokerActive,
-  isBrokerUnfenced,
-  ordinaryBrokers,
-} from '../core/metadata/cluster-image.ts'
+import { type ClusterImage, isBrokerActive, ordinaryBrokers } from '../core/metadata/cluster-image.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../formats/protocol/api.ts'
 import type { describeConfigs } from '../formats/protocol/configs.ts'
 import { describeQuorum } from '../formats/protocol/quorum-admin.ts'
 import { KeyIndexes } from '../io/storage/keys/key-indexes.ts'
 import type { LogDirectory } from '../io/storage/log-directory.ts'
 import { VltavaError } from '../model/errors.ts'
-import type { MetadataOffset, NodeId } from '../model/ids.ts'
+import type { MetadataOffset, NodeId, TopicPartition } from '../model/ids.ts'
 import type { NodeFinding } from '../model/problems.ts'
 import { NO_METADATA_YET_MESSAGE } from '../model/stale-metadata.ts'
 import { type InternalTopicFactors, internalTopicFactorsOf } from '../model/topic-replication.ts'
 import type { SecurityServices } from '../security/guard.ts'
 import { type BrokerContext, type BrokerNodeOptions, createBrokerContext } from './cluster/broker-context.ts'
-import { BrokerLifecycle, type PreviousRun, readPreviousRun } from './cluster/broker-lifecycle.ts'
-import { FollowerLivenessTracker } from './cluster/follower-liveness-tracker.ts'
-import { FollowerNotifier } from './cluster/follower-notifier.ts'
+import { BrokerLifecycle } from './cluster/broker-lifecycle.ts'
 import { LeaseKeeper } from './cluster/lease-keeper.ts'
 import { type ImageChange, MetadataFollower } from './cluster/metadata-follower.ts'
 import { MetadataNotifier } from './cluster/metadata-notifier.ts'
@@ -48,9 +40,10 @@ import { jobsFeature } from './jobs/jobs-feature.ts'
 import { type KeysFeature, keysFeature } from './keys/keys-feature.ts'
 import { journalErasures } from './object-storage/backup/journal-erasures.ts'
 import { createRemoteReaders, RemoteStorage } from './object-storage/remote-storage.ts'
+import { FollowerLivenessTracker, FollowerNotifier, LagCheck } from './partition/follower-checks.ts'
 import { IsrProposer } from './partition/isr-proposer.ts'
-import { LagCheck } from './partition/lag-check.ts'
 import { LogConflicts } from './partition/log-conflicts.ts'
+import type { PartitionContext } from './partition/partition.ts'
 import { PartitionRegistry } from './partition/partition-registry.ts'
 import type { QueueRetention } from './queues/queue-retention.ts'
 import { queuesFeature } from './queues/queues-feature.ts'
@@ -91,7 +84,6 @@ export class BrokerNode {
   readonly #metadataFollower: MetadataFollower
   /** Those who wait until clients see a metadata offset. */
   readonly #metadataWaiters: ThresholdWaiters
-  readonly #previousRun: PreviousRun
   readonly #lifecycle: BrokerLifecycle
   readonly #stalledClients: StalledClients
   #wasDiskFull = false
@@ -103,8 +95,7 @@ export class BrokerNode {
   readonly #followerThrottle: ReassignmentThrottle
   readonly #followerLiveness: FollowerLivenessTracker
   readonly #lagCheck: LagCheck
-  /** The ISR proposer waits on this before a retry, so that a stop can end the wait. */
-  readonly #isrSleeper: InterruptibleSleep
+  readonly #isrProposer: IsrProposer
 
   // Request handlers.
   readonly responseBudget: ResponseMemoryBudget
@@ -141,6 +132,7 @@ export class BrokerNode {
       brokerEpoch: () => this.#lifecycle.brokerEpoch,
       image: () => this.registry.appliedImage,
       newestImage: () => this.#metadataFollower.image,
+      heartbeatNow: () => this.#lifecycle.heartbeatNow(),
     })
     const { nodeId, environment, settings, directory, guard, peers, tasks, counters, image } = context
     const { clock, log } = environment
@@ -153,108 +145,62 @@ export class BrokerNode {
     this.peers = peers
     this.tasks = tasks
     this.counters = counters
-    const heartbeatNow = (): void => this.#lifecycle.heartbeatNow()
+    const { heartbeatNow } = context
+    const { readBuffers } = directory
+    /** The context with a task scope of its own. */
+    const scoped = <Context extends BrokerContext>(of: Context): Context => ({ ...of, tasks: tasks.child() })
 
-    this.#prober = new PeerProber({
-      timeoutMs: settings.roundTripTimeoutMs,
-      tasks,
-      log,
-      peers,
-      brokerIds: () =>
-        [...image().brokers.values()]
-          .filter((broker) => isBrokerUnfenced(broker) && broker.brokerId !== nodeId && !broker.isStandby)
-          .map(({ brokerId }) => brokerId),
-      onReachabilityChanged: heartbeatNow,
-    })
-    this.lease = new LeaseKeeper({
-      nodeId,
-      clock,
-      peers,
-      tasks: tasks.child(),
-      durationMs: settings.leaderLeaseMs,
-      maximalIsrOf: ({ topicId, partition }) =>
-        this.registry.find(this.registry.keyOf(topicId, partition))?.leader?.stateMachine.isr.maximalIsr,
-    })
-    this.#metadataFollower = new MetadataFollower({
-      ...context,
-      checkpoint: options.metadataCheckpoint,
-      tasks: tasks.child(),
-      onFetched: (offset, requestedAtMs) => this.lease.onMetadataFetched(offset, requestedAtMs),
-      onImage: (change) => this.#onImageFetched(change),
-    })
-    this.#previousRun = readPreviousRun(options)
-    this.#lifecycle = new BrokerLifecycle({
-      ...context,
-      tasks: tasks.child(),
-      prober: this.#prober,
-      previousRun: this.#previousRun,
-      image: context.newestImage,
+    const prober = new PeerProber(context)
+    this.#prober = prober
+    this.lease = new LeaseKeeper(scoped(context), (target) => this.#maximalIsrOf(target))
+    this.#metadataFollower = new MetadataFollower(scoped(context), this.lease, (change) =>
+      this.#onImageFetched(change),
+    )
+    this.#lifecycle = new BrokerLifecycle(scoped(context), prober, {
       registry: () => this.registry,
-      appliedMetadata: () => options.metadataCheckpoint.position ?? undefined,
       standbyReport: () => this.standby.keeper.report,
     })
     this.#metadataWaiters = new ThresholdWaiters(clock)
     this.metadataNotifier = new MetadataNotifier(guard.authorizer)
     this.#stalledClients = new StalledClients(nodeId, () => guard.quotas.connectionLimits.disconnectAll())
 
-    this.#leaderThrottle = new ReassignmentThrottle({
-      clock,
-      image,
-      bytesPerSecond: () => settings.leaderThrottledBytesPerSecond,
-    })
-    this.#followerThrottle = new ReassignmentThrottle({
-      clock,
-      image,
-      bytesPerSecond: () => settings.followerThrottledBytesPerSecond,
-      isFirstCopy: () => this.standby.keeper.isFirstCopy,
-    })
-    this.fetchers = new ReplicaFetchers({
-      ...context,
-      connect: peers.connect,
-      throttle: this.#followerThrottle,
-      disk: () => ({
-        diskFull: directory.readOnlyReason !== null,
-        diskFault: options.vitals.sidelined?.fault,
-      }),
-    })
-    const followerLiveness = new FollowerLivenessTracker({
-      clock,
-      fetchWaitMaxMs: () => settings.replicaFetchWaitMaxMs,
-      onFollowerSilent: () => this.#prober.start(),
-      onFollowerSidelined: () => this.#lagCheck.checkAllNow(),
-    })
+    this.#leaderThrottle = new ReassignmentThrottle(context, () => settings.leaderThrottledBytesPerSecond)
+    this.#followerThrottle = new ReassignmentThrottle(
+      context,
+      () => settings.followerThrottledBytesPerSecond,
+      () => this.standby.keeper.isFirstCopy,
+    )
+    this.fetchers = new ReplicaFetchers(context, this.#followerThrottle)
+    const followerLiveness = new FollowerLivenessTracker(context, prober, () => this.#lagCheck.checkAllNow())
     this.#followerLiveness = followerLiveness
     this.#lagCheck = new LagCheck(
       clock,
       () => this.registry.hostedPartitions,
       () => this.#onTick(),
     )
-    this.#isrSleeper = new InterruptibleSleep(clock)
-    const { readBuffers } = directory
+    this.#isrProposer = new IsrProposer(context)
     const remoteReaders = createRemoteReaders(context, readBuffers, {
       onLoaded: (key) => this.registry.find(key)?.highWatermarkWaiters.wakeAll(),
       storage: () => this.remote,
     })
     const indexes = new KeyIndexes({ environment, tasks, maxBytes: settings.keyIndexMaxBytes })
-    const { mayBeRolledBack } = this.#previousRun
-    const registry = new PartitionRegistry({
+    const partitionContext: PartitionContext = {
       ...context,
       lease: this.lease,
       fetchers: this.fetchers,
       lagCheck: this.#lagCheck,
       followerLiveness,
       keyIndexes: indexes,
-      isrProposer: new IsrProposer({ ...context, sleeper: this.#isrSleeper }),
-      conflicts: new LogConflicts({ ...context, mayBeRolledBack, onConflict: heartbeatNow }),
-      followerNotifier: new FollowerNotifier({ clock, connect: peers.connect }),
+      isrProposer: this.#isrProposer,
+      conflicts: new LogConflicts(context),
+      followerNotifier: new FollowerNotifier(context),
       remoteReads: remoteReaders.remoteReads,
+    }
+    const registry = new PartitionRegistry(partitionContext, {
       historyOf: (image, partition) => remoteReaders.history.of(image, partition),
       onImagePublished: (before, after) => this.#onImagePublished(before, after),
       onRoleChangeAfterPublish: () => this.#onRolesChanged(),
-      onCorruption: () => {
-        heartbeatNow()
-        this.maintenance.startRepair()
-      },
+      onCorruption: () => this.#onCorruption(),
     })
     this.registry = registry
     const budget = new ResponseMemoryBudget({ clock, log, maxBytes: settings.responsesMaxBytes })
@@ -381,7 +327,7 @@ export class BrokerNode {
    * state of the logs is unknown: the previous shutdown was unclean, and this run has not opened all logs yet.
    */
   get cleanBrokerEpoch(): number | null {
-    const wasCleanShutdown = this.#previousRun.cleanShutdown
+    const wasCleanShutdown = this.context.previousRun.cleanShutdown
     if (!this.registry.areStartupLogsOpen && !wasCleanShutdown) return null
     return this.brokerEpoch ?? (wasCleanShutdown ? this.directory.lastBrokerEpoch : null)
   }
@@ -508,7 +454,7 @@ export class BrokerNode {
     this.tasks.cancel()
     for (const feature of this.features) feature.stop?.()
     this.#lagCheck.stop()
-    this.#isrSleeper.stop()
+    this.#isrProposer.stop()
     this.context.controllerChannel.close()
     this.peers.close()
     this.#metadataWaiters.close()
@@ -521,6 +467,10 @@ export class BrokerNode {
     await this.registry.close()
     // The tasks are awaited last, because one that waits for a commit ends only when its partition's leadership has ended.
     await this.tasks.stop()
+  }
+
+  #maximalIsrOf({ topicId, partition }: TopicPartition): readonly NodeId[] | undefined {
+    return this.registry.find(this.registry.keyOf(topicId, partition))?.leader?.stateMachine.isr.maximalIsr
   }
 
   /** Whether both the last heartbeat response and the applied metadata say that this run of the broker is unfenced. */
@@ -586,6 +536,11 @@ export class BrokerNode {
   #onRolesChanged(): void {
     for (const feature of this.features) feature.onImage?.()
     if (!this.isReady) this.#lifecycle.heartbeatNow()
+  }
+
+  #onCorruption(): void {
+    this.#lifecycle.heartbeatNow()
+    this.maintenance.startRepair()
   }
 
   /** The node has sidelined itself because of its disk, or has returned, or the fault has changed. */

@@ -1,22 +1,24 @@
 // One partition of a broker with a real log and real cores, without the broker around it.
 
 import { expect } from 'vitest'
-import { TaskScope } from '../../src/base/async/task-scope.ts'
+import type { TaskScope } from '../../src/base/async/task-scope.ts'
 import { silentLog } from '../../src/base/log.ts'
-import { FollowerLivenessTracker } from '../../src/broker/cluster/follower-liveness-tracker.ts'
-import type { BrokerEnvironment, BrokerSettings } from '../../src/broker/common/broker-environment.ts'
+import type { PeerProber } from '../../src/broker/cluster/peer-prober.ts'
+import type { BrokerEnvironment } from '../../src/broker/common/broker-environment.ts'
+import { PointGuard } from '../../src/broker/common/point-guard.ts'
 import { ResponseMemoryBudget } from '../../src/broker/fetch/response-memory-budget.ts'
+import { FollowerLivenessTracker } from '../../src/broker/partition/follower-checks.ts'
 import { LogConflicts } from '../../src/broker/partition/log-conflicts.ts'
-import { Partition } from '../../src/broker/partition/partition.ts'
-import type { PartitionRegistry } from '../../src/broker/partition/partition-registry.ts'
-import { PointGuard } from '../../src/broker/partition/point-guard.ts'
+import { Partition, type PartitionContext } from '../../src/broker/partition/partition.ts'
+import type { HostingContext, PartitionRegistry } from '../../src/broker/partition/partition-registry.ts'
 import type { RemoteTargetState } from '../../src/broker/partition/remote-replica.ts'
-import type { TopicLimits } from '../../src/broker/partition/topic-limits.ts'
+import type { TopicLimits } from '../../src/broker/partition/role-context.ts'
 import { EMPTY_IMAGE, type PartitionImage } from '../../src/core/metadata/cluster-image.ts'
 import { MemoryFileSystem } from '../../src/io/storage/files/memory-file-system.ts'
 import type { NodeId, Offset } from '../../src/model/ids.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
-import { batchOf, cpu, openTestLog, type TestLogOptions } from '../io/storage/fixtures.ts'
+import { batchOf, openTestLog, type TestLogOptions } from '../io/storage/fixtures.ts'
+import { testContext } from './test-context.ts'
 
 const REPLICAS = [1, 2]
 
@@ -62,6 +64,7 @@ export interface HostedPartition {
   readonly budget: ResponseMemoryBudget
   /** Knows this partition alone. */
   readonly registry: PartitionRegistry
+  readonly context: HostingContext
   /** Metadata says something else of the partition from now on. */
   readonly update: (change: Partial<PartitionImage>, limits?: Partial<TopicLimits>) => Promise<void>
   /** The other replica says that it has fsynced everything below the offset. */
@@ -84,46 +87,46 @@ export async function hostedPartition(
   }
   await log.flush()
   const clock = new ManualClock()
-  const process = { memoryMaxBytes: Infinity }
-  const environment = { clock, cpu, log: silentLog, process } as unknown as BrokerEnvironment
-  const contacts = new FollowerLivenessTracker({
-    clock,
-    fetchWaitMaxMs: () => 500,
-    onFollowerSilent() {},
-    onFollowerSidelined() {},
+  const context = testContext({
+    environment: { clock },
+    settings: { replicaLagTimeMaxMs: 30_000, replicaFetchWaitMaxMs: 500 },
+    directory: {
+      lowerHighWatermark: () => null,
+      readBuffers: { isLent: () => false, isRecyclable: () => false, recycle() {} },
+    },
   })
+  const { environment, tasks } = context
+  const contacts = new FollowerLivenessTracker(context, { start() {} } as PeerProber, () => {})
   let isUnsettled = false
   const tickUntilIdle = (): void => {
     isUnsettled = true
   }
   const ignore = (): void => {}
-  const conflicts = new LogConflicts({ nodeId: 1, environment, mayBeRolledBack: false, onConflict: ignore })
-  const tasks = new TaskScope(environment)
-  const partition = new Partition(log, 2, {
+  const conflicts = new LogConflicts(context)
+  const partitionContext = testContext<PartitionContext>({
+    ...context,
     lease: { hasExpired: () => false, possibleLeaders: () => [] },
     pointGuard: new PointGuard(
       { write: async () => {}, remove: async () => {}, copies: { save: () => expect.unreachable() } },
       null,
       environment.log,
     ),
-    nodeId: 1,
-    environment,
-    settings: { replicaLagTimeMaxMs: 30_000 } as unknown as BrokerSettings,
-    tasks,
-    keyIndexes: { open: () => expect.unreachable(), close: async () => {} },
     conflicts,
-    peers: { toBroker: () => expect.unreachable() },
-    directory: {
-      lowerHighWatermark: () => null,
-      saveTail: () => expect.unreachable(),
-      saveGivenUpTail: () => expect.unreachable(),
-    },
     isrProposer: { propose: ignore },
     followerLiveness: contacts,
     followerNotifier: { notify: ignore },
-    fetchers: { follow: ignore, unfollow: ignore, reportFlush: ignore, markChanged: ignore },
+    fetchers: { follow: () => ({ reportFlush: ignore, markChanged: ignore }), unfollow: ignore },
     lagCheck: { tickUntilIdle },
   })
+  const partition = new Partition(partitionContext, log, 2)
+  const registry = {
+    appliedImage: EMPTY_IMAGE,
+    keyOf: () => partition.key,
+    require: () => partition,
+    find: () => partition,
+    conflicts,
+    whenLogCreated: () => null,
+  } as unknown as PartitionRegistry
   let image: PartitionImage = { ...FIRST_IMAGE, isr, leader }
   const update = (change: Partial<PartitionImage>, limits: Partial<TopicLimits> = {}): Promise<void> => {
     image = { ...image, ...change }
@@ -144,14 +147,8 @@ export async function hostedPartition(
     tasks,
     contacts,
     budget: new ResponseMemoryBudget({ clock, log: silentLog, maxBytes: 256 * 1024 * 1024 }),
-    registry: {
-      appliedImage: EMPTY_IMAGE,
-      keyOf: () => partition.key,
-      require: () => partition,
-      find: () => partition,
-      conflicts,
-      whenLogCreated: () => null,
-    } as unknown as PartitionRegistry,
+    registry,
+    context: testContext({ ...context, registry }),
     followerReaches(offset, lastFetchedEpoch = 2) {
       partition.requireLeader().followerFetched({
         replicaId: 2,

@@ -1,9 +1,13 @@
+// What all components of a broker share. The context names no component that receives it. A component that needs another one gets it as a
+// parameter, or from a context that extends this one: `RoleContext` below the partitions, `HostingContext` above them, and
+// `FeatureContext`.
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { CurrentSettings } from '../../core/metadata/settings/current-settings.ts'
 import type { MetadataCheckpoint } from '../../io/storage/directory/directory-identity.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
-import type { BrokerEpoch, NodeId } from '../../model/ids.ts'
+import type { BrokerEpoch, DirectoryId, NodeId } from '../../model/ids.ts'
+import type { MetadataPosition } from '../../model/metadata-lineage.ts'
 import type { Vitals } from '../../model/vitals.ts'
 import type { SecurityServices } from '../../security/guard.ts'
 import { BrokerCounters } from '../common/broker-counters.ts'
@@ -13,7 +17,7 @@ import type {
   BrokerSettings,
   ConnectPeer,
 } from '../common/broker-environment.ts'
-import type { PointGuard } from '../partition/point-guard.ts'
+import type { PointGuard } from '../common/point-guard.ts'
 import { type ControllerAddress, ControllerChannel, knownControllers } from './controller-channel.ts'
 import type { ConnectViaRelay } from './controller-relay.ts'
 import { Peers } from './peers.ts'
@@ -48,37 +52,60 @@ export interface BrokerNodeOptions {
   readonly adoptsClusterId: boolean
 }
 
-export interface BrokerContext extends BrokerNodeOptions {
-  readonly nodeId: NodeId
-  readonly peers: Peers
-  readonly controllerChannel: ControllerChannel
-  readonly counters: BrokerCounters
+/** The ways into components that are built after the context, so no constructor may call them. */
+interface LateBound {
   /** null until the broker has registered. */
   readonly brokerEpoch: () => BrokerEpoch | null
   /** The metadata image that the partitions have applied, which is also the one that clients see. */
   readonly image: () => ClusterImage
   /** The newest image from the controller. It is briefly ahead of `image` while partitions change their roles. */
   readonly newestImage: () => ClusterImage
+  /** Sends the next heartbeat at once. Call it when anything that heartbeats report has changed. */
+  readonly heartbeatNow: () => void
 }
 
-/** @param state reads components that are built later, so no constructor may call it */
-export function createBrokerContext(
-  options: BrokerNodeOptions,
-  state: Pick<BrokerContext, 'brokerEpoch' | 'image' | 'newestImage'>,
-): BrokerContext {
-  const { environment, identity, settings, connectPeer } = options
+export interface BrokerContext extends BrokerNodeOptions, LateBound {
+  readonly nodeId: NodeId
+  readonly previousRun: PreviousRun
+  readonly peers: Peers
+  readonly controllerChannel: ControllerChannel
+  readonly counters: BrokerCounters
+}
+
+/** What the data directory said at startup about the last run of this broker. */
+interface PreviousRun {
+  readonly directoryId: DirectoryId
+  readonly brokerEpoch: BrokerEpoch | null
+  readonly cleanShutdown: boolean
+  /**
+   * Whether any log may be an old copy, as on a disk that was restored from a snapshot. That is so if the last run did not stop cleanly,
+   * because such a disk looks like one after a crash. It is also so if the last run stopped while `hasUnconfirmedLogs` was true.
+   */
+  readonly mayBeRolledBack: boolean
+  /** The latest committed metadata that the broker has seen. A controller that lacks it refuses the registration. */
+  readonly appliedMetadata?: MetadataPosition | undefined
+}
+
+export function createBrokerContext(options: BrokerNodeOptions, late: LateBound): BrokerContext {
+  const { environment, identity, connectPeer } = options
   return {
     ...options,
-    ...state,
+    ...late,
     nodeId: identity.nodeId,
-    peers: new Peers({ clock: environment.clock, connectPeer, newestImage: state.newestImage }),
-    controllerChannel: new ControllerChannel({
-      ...options,
-      knownControllers: () => controllersToAsk(options, state.newestImage()),
-      roundTripTimeoutMs: settings.roundTripTimeoutMs,
-    }),
+    previousRun: readPreviousRun(options),
+    peers: new Peers(environment.clock, connectPeer, late.newestImage),
+    controllerChannel: new ControllerChannel(options, () => controllersToAsk(options, late.newestImage())),
     counters: new BrokerCounters(),
   }
+}
+
+/** Must run before the broker registers, because the registration replaces the broker epoch of the data directory. */
+function readPreviousRun({ directory, metadataCheckpoint }: BrokerNodeOptions): PreviousRun {
+  const { directoryId, lastBrokerEpoch: brokerEpoch } = directory
+  const cleanShutdown = brokerEpoch !== null && directory.cleanShutdownBrokerEpoch === brokerEpoch
+  const mayBeRolledBack = !cleanShutdown || directory.hadUnconfirmedLogs
+  const appliedMetadata = metadataCheckpoint.position ?? undefined
+  return { directoryId, brokerEpoch, cleanShutdown, mayBeRolledBack, appliedMetadata }
 }
 
 /**

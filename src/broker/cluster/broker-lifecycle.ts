@@ -5,28 +5,21 @@
 // Before a stop, they ask the controller to move its leaderships away.
 
 import type { TaskRun } from '../../base/async/task-monitor.ts'
-import type { TaskScope } from '../../base/async/task-scope.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { untilNextTickMs } from '../../base/ticks.ts'
-import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { TruncationReport } from '../../core/metadata/decisions/decide-heartbeat.ts'
 import { brokerHeartbeat, registerBroker } from '../../formats/protocol/broker-lifecycle.ts'
-import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import { awaitsMigration } from '../../migrations/metadata-version.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError } from '../../model/errors.ts'
-import type { BrokerEpoch, DirectoryId, MetadataOffset, TopicPartition } from '../../model/ids.ts'
+import type { BrokerEpoch, MetadataOffset, TopicPartition } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { LogConflict } from '../../model/log-conflict.ts'
 import { hostedReplicasMax } from '../../model/memory-budgets.ts'
 import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'
-import type { MetadataPosition } from '../../model/metadata-lineage.ts'
 import type { ControllerTime, StandbyReport } from '../../model/standby/standby-status.ts'
 import { internalTopicFactorsOf } from '../../model/topic-replication.ts'
-import type { Vitals } from '../../model/vitals.ts'
-import type { BrokerEnvironment, BrokerIdentity, BrokerSettings } from '../common/broker-environment.ts'
-import type { BrokerNodeOptions } from './broker-context.ts'
-import type { ControllerChannel } from './controller-channel.ts'
+import type { BrokerContext } from './broker-context.ts'
 import type { PeerProber } from './peer-prober.ts'
 
 const REGISTER_RETRY_BACKOFF_MS = 200
@@ -46,20 +39,6 @@ export const UNREGISTERED_REASON =
 const FATAL_ERRORS: Readonly<Partial<Record<ErrorName, string>>> = {
   STALE_BROKER_EPOCH: 'another process registered under the id of this broker',
   BROKER_ID_NOT_REGISTERED: UNREGISTERED_REASON,
-}
-
-/** What the data directory said at startup about the last run of this broker. */
-export interface PreviousRun {
-  readonly directoryId: DirectoryId
-  readonly brokerEpoch: BrokerEpoch | null
-  readonly cleanShutdown: boolean
-  /**
-   * Whether any log may be an old copy, as on a disk that was restored from a snapshot. That is so if the last run did not stop cleanly,
-   * because such a disk looks like one after a crash. It is also so if the last run stopped while `hasUnconfirmedLogs` was true.
-   */
-  readonly mayBeRolledBack: boolean
-  /** The latest committed metadata that the broker has seen. A controller that lacks it refuses the registration. */
-  readonly appliedMetadata?: MetadataPosition | undefined
 }
 
 /** The state of the logs that heartbeats report. Implemented by PartitionRegistry. */
@@ -83,26 +62,18 @@ interface LogStatusSource {
   applyDeferredImage(): void
 }
 
-export interface BrokerLifecycleOptions {
-  readonly environment: BrokerEnvironment
-  readonly settings: BrokerSettings
-  readonly identity: BrokerIdentity
-  readonly controllerChannel: ControllerChannel
-  readonly tasks: TaskScope
-  readonly previousRun: PreviousRun
-  readonly appliedMetadata?: () => MetadataPosition | undefined
-  readonly standbyReport?: () => StandbyReport | undefined
-  readonly directory: Pick<LogDirectory, 'setBrokerEpoch' | 'readOnlyReason' | 'diskReport'>
-  /** The latest metadata that the broker has fetched. */
-  readonly image: () => ClusterImage
+/** The components that heartbeats report on. They are built after the lifecycle. */
+interface HeartbeatSources {
   readonly registry: () => LogStatusSource
-  readonly prober: Pick<PeerProber, 'unreachablePeers' | 'start'>
-  readonly vitals: { readonly report: Vitals }
+  readonly standbyReport: () => StandbyReport | undefined
 }
 
 export class BrokerLifecycle {
-  readonly #options: BrokerLifecycleOptions
-  #brokerEpoch: BrokerEpoch | null = null
+  /** null until the broker has registered. */
+  brokerEpoch: BrokerEpoch | null = null
+  readonly #context: BrokerContext
+  readonly #prober: PeerProber
+  readonly #sources: HeartbeatSources
   #isFenced = true
   #wantsShutdown = false
   /** Whether the last heartbeat response said that this broker no longer leads any partition. */
@@ -113,12 +84,10 @@ export class BrokerLifecycle {
   #controllerTime: ControllerTime | undefined
   #lastHeartbeatResponseAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(options: BrokerLifecycleOptions) {
-    this.#options = options
-  }
-
-  get brokerEpoch(): BrokerEpoch | null {
-    return this.#brokerEpoch
+  constructor(context: BrokerContext, prober: PeerProber, sources: HeartbeatSources) {
+    this.#context = context
+    this.#prober = prober
+    this.#sources = sources
   }
 
   get isFenced(): boolean {
@@ -130,17 +99,17 @@ export class BrokerLifecycle {
    * complete, so heartbeats report this as `uncleanStart`.
    */
   get hasUnconfirmedLogs(): boolean {
-    const { areStartupLogsOpen, conflicts } = this.#options.registry()
-    return areStartupLogsOpen ? conflicts.hasUnconfirmedLogs : this.#options.previousRun.mayBeRolledBack
+    const { areStartupLogsOpen, conflicts } = this.#sources.registry()
+    return areStartupLogsOpen ? conflicts.hasUnconfirmedLogs : this.#context.previousRun.mayBeRolledBack
   }
 
   /** Registers the broker, retrying indefinitely, then sends heartbeats until its scope is stopped. */
   start(): void {
-    this.#options.tasks.spawn({ name: 'broker-heartbeat', onError: 'fatal' }, (run) => this.#run(run))
+    this.#context.tasks.spawn({ name: 'broker-heartbeat', onError: 'fatal' }, (run) => this.#run(run))
   }
 
   async #run(run: TaskRun): Promise<void> {
-    const { environment, settings, tasks } = this.#options
+    const { environment, settings, tasks } = this.#context
     await this.#register(run)
     while (!tasks.isStopped) {
       this.#isHeartbeatDue = false
@@ -161,8 +130,8 @@ export class BrokerLifecycle {
    * when no controller majority responds.
    */
   async controlledShutdown(): Promise<void> {
-    const { environment, settings, controllerChannel } = this.#options
-    if (this.#brokerEpoch === null || this.#isFenced) return
+    const { environment, settings, controllerChannel } = this.#context
+    if (this.brokerEpoch === null || this.#isFenced) return
     this.#wantsShutdown = true
     this.heartbeatNow()
     const { clock, log } = environment
@@ -191,12 +160,12 @@ export class BrokerLifecycle {
   /** Sends the next heartbeat at once. Call it when anything that heartbeats report has changed. */
   heartbeatNow(): void {
     this.#isHeartbeatDue = true
-    this.#options.tasks.wake()
+    this.#context.tasks.wake()
   }
 
   async #register(run: TaskRun): Promise<void> {
     const { environment, settings, identity, controllerChannel, tasks, previousRun, directory } =
-      this.#options
+      this.#context
     while (!tasks.isStopped) {
       try {
         const { brokerEpoch } = await controllerChannel.request(
@@ -216,9 +185,9 @@ export class BrokerLifecycle {
         )
         // The new broker epoch must be durable before the broker can be unfenced in it.
         await directory.setBrokerEpoch(brokerEpoch)
-        this.#brokerEpoch = brokerEpoch
+        this.brokerEpoch = brokerEpoch
         environment.log.info('broker-registered', { brokerEpoch, cleanShutdown: previousRun.cleanShutdown })
-        this.#options.registry().applyDeferredImage()
+        this.#sources.registry().applyDeferredImage()
         return
       } catch (thrown) {
         run.recordFailure(thrown)
@@ -233,18 +202,18 @@ export class BrokerLifecycle {
   /** Estimates the controller's clock: the time in its last heartbeat response, plus the time that has passed here since. */
   #controllerTimeNow(): ControllerTime | undefined {
     const time = this.#controllerTime
-    const sinceMs = this.#options.environment.clock.monotonicMs() - this.#lastHeartbeatResponseAtMs
+    const sinceMs = this.#context.environment.clock.monotonicMs() - this.#lastHeartbeatResponseAtMs
     return time && { term: time.term, elapsedMs: time.elapsedMs + Math.floor(sinceMs) }
   }
 
   /** Whether the broker must stay fenced until the cluster's metadata is migrated. It tells the operator once. */
   #awaitsMigration(brokerEpoch: BrokerEpoch): boolean {
-    const image = this.#options.image()
+    const image = this.#context.newestImage()
     if (!awaitsMigration(image)) return false
     // An image from before this registration says nothing, because the migration may follow in the log.
     if (image.metadataOffset >= brokerEpoch && !this.#hasLoggedMigrationWait) {
       this.#hasLoggedMigrationWait = true
-      this.#options.environment.log.error('upgrade-not-finalized', {
+      this.#context.environment.log.error('upgrade-not-finalized', {
         reason: `the cluster's metadata has version ${image.metadataVersion}, because release 0.6.0 was never finalized`,
         advice: 'run "vltava cluster finalize"; this broker then starts to serve by itself',
       })
@@ -253,9 +222,9 @@ export class BrokerLifecycle {
   }
 
   async #heartbeat(run: TaskRun): Promise<void> {
-    const { environment, settings, controllerChannel, tasks, directory, prober } = this.#options
-    const registry = this.#options.registry()
-    const brokerEpoch = this.#brokerEpoch
+    const { environment, settings, identity, controllerChannel, tasks, directory } = this.#context
+    const registry = this.#sources.registry()
+    const brokerEpoch = this.brokerEpoch
     if (brokerEpoch === null) return
     const timeoutMaxMs = this.#wantsShutdown ? SHUTDOWN_HEARTBEAT_TIMEOUT_MS : Number.POSITIVE_INFINITY
     const { offlineLogs, conflicts } = registry
@@ -272,22 +241,22 @@ export class BrokerLifecycle {
           droppedTails: this.#isFenced && offlineLogs !== null ? registry.logsTruncatedByRecovery : [],
           damagedLogs: registry.damagedLogs.slice(0, PARTITIONS_PER_REQUEST_MAX),
           metadataVersion: METADATA_VERSION,
-          unreachable: [...prober.unreachablePeers],
+          unreachable: [...this.#prober.unreachablePeers],
           diskFull: directory.readOnlyReason !== null,
-          kafkaAddress: this.#options.identity.kafkaAddress ?? null,
+          kafkaAddress: identity.kafkaAddress ?? null,
           replicasMax: hostedReplicasMax(environment.process.memoryMaxBytes),
           wantsJournal: false,
-          listeners: this.#options.identity.listeners ?? null,
+          listeners: identity.listeners ?? null,
           topicDefaults: settings.topicDefaults.length === 0 ? null : settings.topicDefaults,
           internalTopicFactors: internalTopicFactorsOf(settings),
           uncleanStart: this.#isFenced ? this.hasUnconfirmedLogs : undefined,
           logConflicts: logConflicts.length > 0 ? logConflicts : undefined,
-          standby: this.#options.standbyReport?.(),
-          applied: this.#options.appliedMetadata?.(),
+          standby: this.#sources.standbyReport(),
+          applied: this.#context.metadataCheckpoint.position ?? undefined,
           disk: directory.diskReport,
-          vitals: this.#options.vitals.report,
+          vitals: this.#context.vitals.report,
           sentAfter: this.#controllerTimeNow(),
-          host: this.#options.identity.host,
+          host: identity.host,
         },
         // The heartbeat must time out before the broker's session does, even if queued behind a large fetch response.
         {
@@ -304,7 +273,7 @@ export class BrokerLifecycle {
       this.#controllerTime = response.controllerTime
       this.#isFenced = response.fenced
       this.#mayShutDown = response.mayShutDown
-      if (response.probesPeers) prober.start()
+      if (response.probesPeers) this.#prober.start()
       run.recordSuccess()
     } catch (thrown) {
       run.recordFailure(thrown)
@@ -318,17 +287,4 @@ export class BrokerLifecycle {
       environment.log.warn('heartbeat-failed', { code: error.code, reason: messageWithCauses(error) })
     }
   }
-}
-
-/**
- * Reads from the data directory how the broker's previous run ended. `mayBeRolledBack` means that the logs may be older than the controller
- * believes, as after a disk was restored from a snapshot. Call this before the broker registers, because the registration replaces the
- * directory's broker epoch.
- */
-export function readPreviousRun({ directory, metadataCheckpoint }: BrokerNodeOptions): PreviousRun {
-  const { directoryId, lastBrokerEpoch: brokerEpoch } = directory
-  const cleanShutdown = brokerEpoch !== null && directory.cleanShutdownBrokerEpoch === brokerEpoch
-  const mayBeRolledBack = !cleanShutdown || directory.hadUnconfirmedLogs
-  const appliedMetadata = metadataCheckpoint.position ?? undefined
-  return { directoryId, brokerEpoch, cleanShutdown, mayBeRolledBack, appliedMetadata }
 }

@@ -13,7 +13,7 @@ import { isSlowNetworkTimeout } from '../../io/net/request-table.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { RECOVERY_LAST_RESORT } from '../../model/recovery.ts'
-import type { BrokerEnvironment, ConnectPeer } from '../common/broker-environment.ts'
+import type { BrokerEnvironment, BrokerSettings, ConnectPeer } from '../common/broker-environment.ts'
 import { type ConnectViaRelay, ControllerRelay, type ControllerRoute } from './controller-relay.ts'
 
 /** The pause between discovery rounds while no voter knows a leader. An election takes a few hundred milliseconds. */
@@ -38,13 +38,12 @@ interface FoundController {
   readonly term: number
 }
 
-export interface ControllerChannelOptions {
+/** The part of the broker's context that exists before the channel. */
+interface NodeLinks {
   readonly environment: BrokerEnvironment
+  readonly settings: BrokerSettings
   readonly connectPeer: ConnectPeer
   readonly connectVia: ConnectViaRelay
-  readonly roundTripTimeoutMs: number
-  /** All known controllers. This node comes first if it is one, because its own response needs no network. */
-  readonly knownControllers: () => readonly ControllerAddress[]
 }
 
 interface ControllerRequestOptions {
@@ -85,7 +84,7 @@ export class ControllerChannel {
   readonly roundTripTimeoutMs: number
   readonly #environment: BrokerEnvironment
   readonly #connectPeer: ConnectPeer
-  readonly #knownControllers: ControllerChannelOptions['knownControllers']
+  readonly #knownControllers: () => readonly ControllerAddress[]
   readonly #relay: ControllerRelay
   #activeRoute: ControllerRoute | null = null
   #lastRelayNodeId: NodeId | null = null
@@ -100,16 +99,20 @@ export class ControllerChannel {
   readonly #commitTimeout: AdaptiveTimeout
   readonly #voterErrors = new Map<NodeId, string>()
 
-  constructor(options: ControllerChannelOptions) {
-    this.roundTripTimeoutMs = options.roundTripTimeoutMs
-    this.#environment = options.environment
-    this.#commitTimeout = new AdaptiveTimeout(options.environment.clock)
-    this.#connectPeer = options.connectPeer
-    this.#knownControllers = options.knownControllers
-    this.#sleeper = new InterruptibleSleep(options.environment.clock)
+  /** @param knownControllers this node comes first if it is one, because its own response needs no network */
+  constructor(
+    { environment, settings, connectPeer, connectVia }: NodeLinks,
+    knownControllers: () => readonly ControllerAddress[],
+  ) {
+    this.roundTripTimeoutMs = settings.roundTripTimeoutMs
+    this.#environment = environment
+    this.#commitTimeout = new AdaptiveTimeout(environment.clock)
+    this.#connectPeer = connectPeer
+    this.#knownControllers = knownControllers
+    this.#sleeper = new InterruptibleSleep(environment.clock)
     this.#relay = new ControllerRelay({
-      environment: options.environment,
-      connectVia: options.connectVia,
+      environment,
+      connectVia,
       activeRoute: () => this.#activeRoute,
       probeDirectConnection: (controllerId) => this.#probeDirectConnection(controllerId),
       onDirectRouteRestored: (route) => this.#activateRoute(route),

@@ -26,8 +26,8 @@ export interface ControllerRoute {
   readonly viaNodeId: NodeId | null
 }
 
-export interface ControllerRelayOptions {
-  readonly environment: Pick<BrokerEnvironment, 'clock' | 'log' | 'process'>
+interface ControllerRelayOptions {
+  readonly environment: BrokerEnvironment
   readonly connectVia: ConnectViaRelay
   /** The route that the broker currently uses to reach the controller. */
   readonly activeRoute: () => ControllerRoute | null

@@ -4,19 +4,17 @@
 // Each fetch names the latest metadata that this broker has seen, in this run or an earlier one. A controller whose log lacks that metadata
 // refuses the fetch, which is called a *conflict* here.
 import type { TaskRun } from '../../base/async/task-monitor.ts'
-import type { TaskScope } from '../../base/async/task-scope.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { type ClusterImage, EMPTY_IMAGE, isSoleVoter } from '../../core/metadata/cluster-image.ts'
 import { applyBatch } from '../../core/metadata/image-apply.ts'
 import { metadataBatchSchema } from '../../core/metadata/metadata-records.ts'
 import { fetchMetadata } from '../../formats/protocol/broker-lifecycle.ts'
 import { decodeWire } from '../../formats/protocol/wire/codec.ts'
-import type { MetadataCheckpoint } from '../../io/storage/directory/directory-identity.ts'
 import { toVltavaError } from '../../model/errors.ts'
-import type { MetadataOffset, NodeId, TopicId } from '../../model/ids.ts'
+import type { MetadataOffset, TopicId } from '../../model/ids.ts'
 import type { MetadataPosition } from '../../model/metadata-lineage.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import type { ControllerChannel } from './controller-channel.ts'
+import type { BrokerContext } from './broker-context.ts'
+import type { LeaseKeeper } from './lease-keeper.ts'
 import { downloadSnapshot } from './snapshot-fetch.ts'
 
 /** The controller holds a metadata fetch for at most this long while it has no new entries. */
@@ -25,18 +23,6 @@ const FETCH_MAX_BYTES = 4 * 1024 * 1024
 const RETRY_PAUSE_MS = 50
 /** The pause after a conflict is longer, because a conflict lasts until another controller is active. */
 const CONFLICT_PAUSE_MS = 500
-
-export interface MetadataFollowerOptions {
-  readonly environment: BrokerEnvironment
-  readonly nodeId: NodeId
-  /** Stores the position of the latest committed metadata that this broker has seen, for its next run. */
-  readonly checkpoint: Pick<MetadataCheckpoint, 'position' | 'update'>
-  readonly tasks: TaskScope
-  readonly controllerChannel: ControllerChannel
-  readonly onImage: (change: ImageChange) => void
-  /** Called for each response, before `onImage`. The offset covers all that the controller had committed at `requestedAtMs`. */
-  readonly onFetched?: (committedOffset: MetadataOffset, requestedAtMs: number) => void
-}
 
 export interface ImageChange {
   readonly before: ClusterImage
@@ -54,7 +40,9 @@ type FetchedMetadata = { readonly committed: MetadataPosition | undefined } & (
 )
 
 export class MetadataFollower {
-  readonly #options: MetadataFollowerOptions
+  readonly #context: BrokerContext
+  readonly #lease: LeaseKeeper
+  readonly #onImage: (change: ImageChange) => void
   #image: ClusterImage = EMPTY_IMAGE
   /**
    * How many of the last applied entries were empty. An empty entry (null) marks a change of the Raft leader, and has no records. A
@@ -65,9 +53,11 @@ export class MetadataFollower {
   #imageConfirmedAtMs: number
   #conflict: string | null = null
 
-  constructor(options: MetadataFollowerOptions) {
-    this.#options = options
-    this.#imageConfirmedAtMs = options.environment.clock.monotonicMs()
+  constructor(context: BrokerContext, lease: LeaseKeeper, onImage: (change: ImageChange) => void) {
+    this.#context = context
+    this.#lease = lease
+    this.#onImage = onImage
+    this.#imageConfirmedAtMs = context.environment.clock.monotonicMs()
   }
 
   get image(): ClusterImage {
@@ -81,7 +71,7 @@ export class MetadataFollower {
 
   /** Whether no active controller has confirmed the image recently: the quorum is lost or unreachable. */
   get isStale(): boolean {
-    const { environment, controllerChannel } = this.#options
+    const { environment, controllerChannel } = this.#context
     // The limit allows for one fetch and one election of a controller.
     const staleAfterMs = FETCH_WAIT_MS + 2 * controllerChannel.roundTripTimeoutMs
     return environment.clock.monotonicMs() - this.#imageConfirmedAtMs > staleAfterMs
@@ -89,11 +79,11 @@ export class MetadataFollower {
 
   /** Starts fetching. While no controller responds, the follower keeps its current image and retries forever. */
   start(): void {
-    this.#options.tasks.spawn({ name: 'metadata-fetch', onError: 'fatal' }, (run) => this.#run(run))
+    this.#context.tasks.spawn({ name: 'metadata-fetch', onError: 'fatal' }, (run) => this.#run(run))
   }
 
   async #run(run: TaskRun): Promise<void> {
-    const { tasks, checkpoint, nodeId } = this.#options
+    const { tasks, metadataCheckpoint, nodeId } = this.#context
     while (!tasks.isStopped) {
       const fetched = await this.#fetch(this.#image.metadataOffset + 1, run)
       if (fetched !== null) run.recordSuccess()
@@ -102,16 +92,16 @@ export class MetadataFollower {
       else if (fetched.kind === 'snapshot') this.#restore(fetched.image)
       else if (fetched.entries.length > 0) this.#apply(fetched.firstOffset, fetched.entries)
       // The quorum's only voter needs no checkpoint, because no other controller's log can conflict with its own.
-      if (!isSoleVoter(this.#image, nodeId)) checkpoint.update(fetched?.committed ?? null)
+      if (!isSoleVoter(this.#image, nodeId)) metadataCheckpoint.update(fetched?.committed ?? null)
     }
   }
 
   /** Resolves to null if the fetch failed, or offered only a snapshot that is no newer than the image. */
   async #fetch(fromOffset: MetadataOffset, run: TaskRun): Promise<FetchedMetadata | null> {
-    const { controllerChannel, environment, checkpoint } = this.#options
+    const { controllerChannel, environment, metadataCheckpoint } = this.#context
     try {
       const requestedAtMs = environment.clock.monotonicMs()
-      const applied = checkpoint.position ?? undefined
+      const applied = metadataCheckpoint.position ?? undefined
       const emptyEntries = this.#emptyEntries || undefined
       const request = {
         fromOffset,
@@ -124,7 +114,8 @@ export class MetadataFollower {
         timeoutMs: FETCH_WAIT_MS + controllerChannel.roundTripTimeoutMs,
       })
       this.#imageConfirmedAtMs = environment.clock.monotonicMs()
-      this.#options.onFetched?.(response.committedOffset, requestedAtMs)
+      // The offset covers all that the controller had committed at `requestedAtMs`.
+      this.#lease.onMetadataFetched(response.committedOffset, requestedAtMs)
       this.#conflict = null
       const { committed, entries, firstOffset = fromOffset } = response
       if (response.snapshot === null) return { kind: 'entries', firstOffset, entries, committed }
@@ -136,7 +127,7 @@ export class MetadataFollower {
       const error = toVltavaError(thrown)
       if (error.code === 'INCONSISTENT_CLUSTER_ID' && error.message !== this.#conflict) {
         this.#conflict = error.message
-        environment.log.error('metadata-conflict', { ...checkpoint.position, reason: error.message })
+        environment.log.error('metadata-conflict', { ...metadataCheckpoint.position, reason: error.message })
       }
       environment.log.debug('metadata-fetch-failed', {
         fromOffset,
@@ -158,11 +149,11 @@ export class MetadataFollower {
       .map(([topicId]) => topicId)
     this.#image = after
     this.#emptyEntries = 0
-    this.#options.environment.log.info('metadata-snapshot-loaded', {
+    this.#context.environment.log.info('metadata-snapshot-loaded', {
       metadataOffset: after.metadataOffset,
       behind: after.metadataOffset - before.metadataOffset,
     })
-    this.#options.onImage({ before, after, deletedTopics })
+    this.#onImage({ before, after, deletedTopics })
   }
 
   /**
@@ -181,11 +172,11 @@ export class MetadataFollower {
         for (const record of batch) if (record.type === 'topic-deleted') deletedTopics.push(record.topicId)
       }
     } catch (thrown) {
-      this.#options.tasks.cancel()
-      this.#options.environment.process.fail('the metadata log cannot be applied', thrown)
+      this.#context.tasks.cancel()
+      this.#context.environment.process.fail('the metadata log cannot be applied', thrown)
       return
     }
     this.#image = image
-    this.#options.onImage({ before, after: image, deletedTopics })
+    this.#onImage({ before, after: image, deletedTopics })
   }
 }

@@ -1,12 +1,12 @@
 // Finds out which other brokers this one cannot reach. Probing begins at the first sign of a lost connection, and ends when all
 // brokers respond. Heartbeats report the result to the controller, which can move a leadership to a better-connected broker.
-import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
-import type { Log } from '../../base/log.ts'
+import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
+import { isBrokerUnfenced } from '../../core/metadata/cluster-image.ts'
 import { describeReplicas } from '../../formats/protocol/describe-replicas.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import type { Peers } from './peers.ts'
+import type { BrokerContext } from './broker-context.ts'
 
 /** Short, because the controller acts on a report until the next probe corrects it. */
 const PROBE_PAUSE_MS = 250
@@ -18,25 +18,14 @@ export const NO_RESPONSE_ERRORS: ReadonlySet<ErrorName> = new Set([
   'REQUEST_TIMED_OUT',
 ])
 
-export interface PeerProberOptions {
-  /** The time limit of a probe: connect, handshake and response together. */
-  readonly timeoutMs: number
-  readonly tasks: TaskScope
-  readonly log: Log
-  readonly peers: Pick<Peers, 'toBroker'>
-  /** The other unfenced brokers. */
-  readonly brokerIds: () => readonly NodeId[]
-  readonly onReachabilityChanged: () => void
-}
-
 export class PeerProber {
-  readonly #options: PeerProberOptions
+  readonly #context: BrokerContext
   readonly #unreachablePeers = new Set<NodeId>()
   readonly #loop: TaskLoop
 
-  constructor(options: PeerProberOptions) {
-    this.#options = options
-    this.#loop = options.tasks.whenWoken({ name: 'peer-probe', onError: 'fatal' }, () => this.#probeAll())
+  constructor(context: BrokerContext) {
+    this.#context = context
+    this.#loop = context.tasks.whenWoken({ name: 'peer-probe', onError: 'fatal' }, () => this.#probeAll())
   }
 
   get unreachablePeers(): ReadonlySet<NodeId> {
@@ -48,17 +37,21 @@ export class PeerProber {
   }
 
   /**
-   * One run of the loop. It probes every broker, and asks for another run while one is unreachable. `NEVER` means that the loop then waits
+   * One run of the loop. It probes the other unfenced brokers, and asks for another run while one is unreachable. `NEVER` means that the loop then waits
    * to be woken.
    */
   async #probeAll(): Promise<number> {
-    const peers = this.#options.brokerIds()
+    const peers = [...this.#context.image().brokers.values()]
+      .filter(
+        (broker) => isBrokerUnfenced(broker) && broker.brokerId !== this.#context.nodeId && !broker.isStandby,
+      )
+      .map(({ brokerId }) => brokerId)
     this.#forgetFormerPeers(peers)
     await Promise.all(
       peers.map(async (nodeId) => this.#recordReachability(nodeId, await this.#probe(nodeId))),
     )
     // The pause is part of the run, so that `start` cannot cut it short.
-    await this.#options.tasks.sleep(PROBE_PAUSE_MS)
+    await this.#context.tasks.sleep(PROBE_PAUSE_MS)
     if (this.#unreachablePeers.size > 0) this.#loop.wake()
     return NEVER
   }
@@ -67,27 +60,28 @@ export class PeerProber {
   #forgetFormerPeers(peers: readonly NodeId[]): void {
     const gone = [...this.#unreachablePeers].filter((nodeId) => !peers.includes(nodeId))
     for (const nodeId of gone) this.#unreachablePeers.delete(nodeId)
-    if (gone.length > 0) this.#options.onReachabilityChanged()
+    if (gone.length > 0) this.#context.heartbeatNow()
   }
 
   #recordReachability(nodeId: NodeId, isReachable: boolean): void {
-    if (isReachable === !this.#unreachablePeers.has(nodeId) || this.#options.tasks.isStopped) return
-    const { log, onReachabilityChanged } = this.#options
+    if (isReachable === !this.#unreachablePeers.has(nodeId) || this.#context.tasks.isStopped) return
+    const { environment, settings, heartbeatNow } = this.#context
     if (isReachable) {
       this.#unreachablePeers.delete(nodeId)
-      log.info('broker-reachable', { brokerId: nodeId })
+      environment.log.info('broker-reachable', { brokerId: nodeId })
     } else {
       this.#unreachablePeers.add(nodeId)
-      log.warn('broker-unreachable', { brokerId: nodeId, waitedMs: this.#options.timeoutMs })
+      environment.log.warn('broker-unreachable', { brokerId: nodeId, waitedMs: settings.roundTripTimeoutMs })
     }
-    onReachabilityChanged()
+    heartbeatNow()
   }
 
   /** A probe is an empty request. Resolves to whether the broker has responded to it, even if with an error. */
   async #probe(nodeId: NodeId): Promise<boolean> {
-    const timeout = { timeoutMs: this.#options.timeoutMs }
+    // The limit is for connect, handshake and response together.
+    const timeout = { timeoutMs: this.#context.settings.roundTripTimeoutMs }
     try {
-      await this.#options.peers.toBroker(nodeId, describeReplicas, { partitions: [] }, timeout)
+      await this.#context.peers.toBroker(nodeId, describeReplicas, { partitions: [] }, timeout)
       return true
     } catch (thrown) {
       return !NO_RESPONSE_ERRORS.has(toVltavaError(thrown).code)

@@ -3,6 +3,7 @@
 // state of queues, carry epochs and sequence numbers that a retry must renew.
 
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
+import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { groupBy } from '../../base/group-by.ts'
@@ -13,39 +14,38 @@ import { produce } from '../../formats/protocol/produce.ts'
 import type { Connection, ReceivedMessage, RequestOptions } from '../../io/net/connection.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, TopicPartition } from '../../model/ids.ts'
+import { PEER_REQUEST_ITEMS_MAX, PEER_REQUESTS_IN_FLIGHT_MAX } from '../../model/limits.ts'
 import type { ConnectPeer } from '../common/broker-environment.ts'
 import { type CoordinatorTopic, coordinatorIn, type FoundCoordinator } from './coordinator-topic.ts'
 
 /** Added to a timeout that the other broker enforces, so that its error, which names the cause, arrives first. */
 export const RESPONSE_GRACE_MS = 500
 
-export interface PeersOptions {
-  readonly clock: Clock
-  readonly connectPeer: ConnectPeer
-  /** The source of all addresses and leaders. */
-  readonly newestImage: () => ClusterImage
-}
-
 export interface PeerRequestOptions extends RequestOptions {
   /** For a request that waits for a write: the timeout grows while that broker is slow to respond to this API. */
   readonly isAdaptive?: boolean
 }
 
-export interface PeerWrite extends TopicPartition {
+interface PeerWrite extends TopicPartition {
   readonly batch: Uint8Array
 }
 
 type Received<A extends AnyApi> = Promise<ReceivedMessage<ResponseOf<A>>>
 
 export class Peers {
-  readonly #options: PeersOptions
+  readonly #clock: Clock
+  readonly #connectPeer: ConnectPeer
+  /** The source of all addresses and leaders. */
+  readonly #newestImage: () => ClusterImage
   readonly #inFlight = new Set<(error: unknown) => void>()
   /** The adaptive timeouts, one for each pair of broker and API. */
   readonly #timeouts = new Map<string, AdaptiveTimeout>()
   #isClosed = false
 
-  constructor(options: PeersOptions) {
-    this.#options = options
+  constructor(clock: Clock, connectPeer: ConnectPeer, newestImage: () => ClusterImage) {
+    this.#clock = clock
+    this.#connectPeer = connectPeer
+    this.#newestImage = newestImage
   }
 
   /**
@@ -53,7 +53,7 @@ export class Peers {
    * connection.
    */
   readonly connect = (brokerId: NodeId): Promise<Connection> =>
-    this.#options.connectPeer(brokerId, this.#options.newestImage().brokers.get(brokerId)?.url ?? null)
+    this.#connectPeer(brokerId, this.#newestImage().brokers.get(brokerId)?.url ?? null)
 
   /** The timeouts include connecting. A request that timed out before it was sent is never sent. */
   toBroker<A extends AnyApi>(
@@ -63,7 +63,7 @@ export class Peers {
     options: PeerRequestOptions,
   ): Received<A> {
     if (this.#isClosed) return Promise.reject(new VltavaError('SHUTTING_DOWN', 'The broker is stopping.'))
-    const { clock } = this.#options
+    const clock = this.#clock
     if (options.isAdaptive) {
       const key = `${brokerId}/${api.key}`
       const timeout = this.#timeouts.get(key) ?? new AdaptiveTimeout(clock)
@@ -128,7 +128,7 @@ export class Peers {
 
   /** @throws VltavaError COORDINATOR_NOT_AVAILABLE */
   coordinatorOf(topic: CoordinatorTopic, key: string): FoundCoordinator {
-    return coordinatorIn(this.#options.newestImage(), topic, key)
+    return coordinatorIn(this.#newestImage(), topic, key)
   }
 
   /** Sends a one-way message, which may be lost. */
@@ -156,8 +156,7 @@ export class Peers {
       const partitions = led.map(({ batch, topicId, partition }) => ({
         topicId,
         partition,
-        currentLeaderEpoch:
-          partitionOf(this.#options.newestImage(), { topicId, partition })?.leaderEpoch ?? -1,
+        currentLeaderEpoch: partitionOf(this.#newestImage(), { topicId, partition })?.leaderEpoch ?? -1,
         batchesBytes: batch.length,
         pipelined: false,
       }))
@@ -188,6 +187,80 @@ export class Peers {
   }
 
   #leaderOf(target: TopicPartition): NodeId | null {
-    return partitionOf(this.#options.newestImage(), target)?.leader ?? null
+    return partitionOf(this.#newestImage(), target)?.leader ?? null
+  }
+}
+
+interface PeerRequestBatcherOptions<Item, Result, Peer> {
+  /** Resolves to the result of each item, in their order. */
+  readonly send: (peer: Peer, items: readonly Item[]) => Promise<readonly Result[]>
+  /** The most requests in flight to each peer. Default: PEER_REQUESTS_IN_FLIGHT_MAX. */
+  readonly inFlightMax?: number
+  /** The most items in one request. Default: PEER_REQUEST_ITEMS_MAX. */
+  readonly itemsMax?: number
+  /** Limits the bytes of a request, for items of very different sizes. A request still has at least one item. */
+  readonly sizeLimit?: { readonly sizeOf: (item: Item) => number; readonly maxBytes: number }
+}
+
+interface PeerQueue<Item, Result> {
+  readonly waiting: { readonly item: Item; readonly result: Deferred<Result> }[]
+  inFlightCount: number
+}
+
+/**
+ * Combines small requests to the same broker into one, and limits how many requests are in flight. They share a connection with
+ * replication, which a flood of them would delay.
+ */
+export class PeerRequestBatcher<Item, Result, Peer = NodeId> {
+  readonly #options: PeerRequestBatcherOptions<Item, Result, Peer>
+  readonly #queues = new Map<Peer, PeerQueue<Item, Result>>()
+
+  constructor(options: PeerRequestBatcherOptions<Item, Result, Peer>) {
+    this.#options = options
+  }
+
+  /** Rejects if the item's request fails as a whole. */
+  send(peer: Peer, item: Item): Promise<Result> {
+    const queue = this.#queues.get(peer) ?? { waiting: [], inFlightCount: 0 }
+    this.#queues.set(peer, queue)
+    const result = deferred<Result>()
+    if (queue.waiting.push({ item, result }) === 1) queueMicrotask(() => this.#drain(peer, queue))
+    return result.promise
+  }
+
+  #countToSend({ waiting }: PeerQueue<Item, Result>): number {
+    const { itemsMax = PEER_REQUEST_ITEMS_MAX, sizeLimit } = this.#options
+    const countMax = Math.min(waiting.length, itemsMax)
+    if (sizeLimit === undefined) return countMax
+    const { sizeOf, maxBytes } = sizeLimit
+    let sizeBytes = 0
+    for (let count = 0; count < countMax; count++) {
+      sizeBytes += sizeOf(waiting[count]!.item)
+      if (sizeBytes > maxBytes) return Math.max(count, 1)
+    }
+    return countMax
+  }
+
+  #drain(peer: Peer, queue: PeerQueue<Item, Result>): void {
+    const { send, inFlightMax = PEER_REQUESTS_IN_FLIGHT_MAX } = this.#options
+    while (queue.waiting.length > 0 && queue.inFlightCount < inFlightMax) {
+      const sent = queue.waiting.splice(0, this.#countToSend(queue))
+      queue.inFlightCount++
+      send(
+        peer,
+        sent.map(({ item }) => item),
+      )
+        .then((results) => {
+          if (results.length < sent.length) throw new VltavaError('PROTOCOL_VIOLATION')
+          for (const [index, { result }] of sent.entries()) result.resolve(results[index]!)
+        })
+        .finally(() => {
+          queue.inFlightCount--
+          this.#drain(peer, queue)
+        })
+        .catch((error: unknown) => {
+          for (const { result } of sent) result.reject(error)
+        })
+    }
   }
 }

@@ -14,8 +14,7 @@ import {
   type TransactionVersion,
 } from '../../model/transactions/transaction.ts'
 import { type FoundCoordinator, TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
-import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
-import type { Peers } from '../cluster/peers.ts'
+import { PeerRequestBatcher, type Peers } from '../cluster/peers.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'
 
 /**

@@ -1,23 +1,15 @@
 // The contract between the broker and a feature, such as groups or queues. Every feature gets a `FeatureContext`, and implements
 // those calls of `BrokerFeature` that it needs. So the broker can start, notify and stop its features without knowing them.
 
-import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
-import type { MetadataOffset } from '../../model/ids.ts'
 import type { MemoryBudgetName, MemoryUse } from '../../model/memory-budgets.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { AuthorizingRouter } from '../../security/acl/native-policy.ts'
-import type { BrokerContext } from '../cluster/broker-context.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { HostingContext } from '../partition/partition-registry.ts'
 import type { ClockCheck } from '../upkeep/clock-check.ts'
 
 /** `tasks` is the feature's own scope. The broker stops it, and waits for its tasks. */
-export interface FeatureContext extends BrokerContext {
-  readonly registry: PartitionRegistry
+export interface FeatureContext extends HostingContext {
   readonly clockCheck: Pick<ClockCheck, 'now'>
-  /** Resolves to an applied image with every change that was committed before the call. Rejects without a quorum. */
-  readonly freshImage: () => Promise<ClusterImage>
-  /** Resolves when `image` has reached the offset, or after the timeout. It also waits briefly for the logs of new partitions. */
-  readonly whenApplied: (offset: MetadataOffset, timeoutMs: number) => Promise<void>
 }
 
 export type FeatureMemory = Readonly<Partial<Record<MemoryBudgetName, MemoryUse>>>

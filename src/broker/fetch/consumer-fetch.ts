@@ -35,11 +35,11 @@ import {
 } from '../partition/hidden-offsets.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import type { ReadableReplica } from '../partition/readable-replica.ts'
 import {
   blockingTransaction,
   consumerBound,
   describeBounds,
+  type ReadableReplica,
   type ReadLimit,
   type ReadResult,
   type ReplicaBounds,

@@ -22,7 +22,7 @@ import type { SendPush } from '../../io/net/router.ts'
 import { READ_MIN_BYTES } from '../../io/storage/segment/segment-reader.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
-import { DelayedFetch } from './delayed-fetch.ts'
+import { DelayedFetch } from '../partition/delayed-requests.ts'
 import {
   type BrokerFetchSession,
   type FetchContext,

@@ -17,11 +17,12 @@ import { KeyWatch } from '../key-filter/key-watch.ts'
 import { WatchedKeys } from '../key-filter/watched-keys.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { ConsumerFetchPosition, ReadableReplica } from '../partition/readable-replica.ts'
 import {
   type ConsumerBound,
+  type ConsumerFetchPosition,
   consumerBound,
   isOnlyRemote,
+  type ReadableReplica,
   type ReadLimit,
   requireSameLog,
 } from '../partition/replica-read.ts'

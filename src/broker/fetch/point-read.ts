@@ -27,9 +27,8 @@ import { ErasureLookup } from '../key-filter/erasure-lookup.ts'
 import { KeyFilter } from '../key-filter/key-filter.ts'
 import { unerased } from '../key-filter/unerased-log.ts'
 import { toConsumerError } from '../object-storage/reads/read-errors.ts'
-import { HIDDEN_SCAN_MAX_BYTES } from '../partition/hidden-offsets.ts'
+import { estimatedEnd, HIDDEN_SCAN_MAX_BYTES, walkRecords } from '../partition/hidden-offsets.ts'
 import type { Partition } from '../partition/partition.ts'
-import { estimatedEnd, walkRecords } from '../partition/record-walk.ts'
 import {
   consumerBound,
   hasOnlyRemoteFrom,

@@ -8,10 +8,9 @@ import type { read } from '../../formats/protocol/fetch.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import { OUTPUT_BUFFER_MAX_BYTES } from '../../model/limits.ts'
+import { DelayedFetch } from '../partition/delayed-requests.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { ReadableReplica } from '../partition/readable-replica.ts'
-import { consumerBound, describeBounds } from '../partition/replica-read.ts'
-import { DelayedFetch } from './delayed-fetch.ts'
+import { consumerBound, describeBounds, type ReadableReplica } from '../partition/replica-read.ts'
 
 type Request = Pick<
   RequestOf<typeof read>,

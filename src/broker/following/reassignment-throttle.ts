@@ -3,23 +3,13 @@
 //
 // Two limits apply together: the broker's setting, and the throttle that the reassignment carries (ADR 21).
 
-import type { Clock, Timer } from '../../base/clock.ts'
+import type { Timer } from '../../base/clock.ts'
 import { ThrottleBudget } from '../../base/throttle-budget.ts'
-import { type ClusterImage, partitionOf } from '../../core/metadata/cluster-image.ts'
+import { partitionOf } from '../../core/metadata/cluster-image.ts'
 import { isBeingAdded } from '../../core/metadata/reassignment.ts'
 import type { NodeId, TopicPartition } from '../../model/ids.ts'
+import type { BrokerContext } from '../cluster/broker-context.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
-
-export interface ReassignmentThrottleOptions {
-  readonly clock: Clock
-  readonly image: () => ClusterImage
-  readonly bytesPerSecond: () => number | null
-  /**
-   * Whether this broker is a standby that has had no point yet, and so is still making its first copy. All of its replicas are then
-   * throttled. The leaders cannot know this, so only the follower's side has the option.
-   */
-  readonly isFirstCopy?: (() => boolean) | undefined
-}
 
 export interface PartitionReplica extends TopicPartition {
   readonly replicaId: NodeId
@@ -27,27 +17,33 @@ export interface PartitionReplica extends TopicPartition {
 
 const NO_BUDGETS: readonly ThrottleBudget[] = []
 
-type WakeableFetches = Pick<ParkedFetches, 'wakeAll'>
-
 export class ReassignmentThrottle {
-  readonly #options: ReassignmentThrottleOptions
+  readonly #context: BrokerContext
+  readonly #bytesPerSecond: () => number | null
+  /**
+   * Whether this broker is a standby that has had no point yet, and so is still making its first copy. All of its replicas are then
+   * throttled. The leaders cannot know this, so only the follower's side has it.
+   */
+  readonly #isFirstCopy: (() => boolean) | undefined
   readonly #brokerBudget = new ThrottleBudget()
   /** By rate. The moves of one command have the same rate, and so share a budget, whenever each of them began. */
   readonly #moveBudgets = new Map<number, ThrottleBudget>()
-  readonly #throttledFetches = new Set<WakeableFetches>()
+  readonly #throttledFetches = new Set<ParkedFetches>()
   #timer: Timer | null = null
   #wakesAtMs = 0
   #isStopped = false
 
-  constructor(options: ReassignmentThrottleOptions) {
-    this.#options = options
+  constructor(context: BrokerContext, bytesPerSecond: () => number | null, isFirstCopy?: () => boolean) {
+    this.#context = context
+    this.#bytesPerSecond = bytesPerSecond
+    this.#isFirstCopy = isFirstCopy
   }
 
   /** Drops the budgets that nothing has used lately. Returns whether a replica may still be waiting for one. */
   sweep(): boolean {
     for (const [rate, budget] of this.#moveBudgets)
       if (budget.isFull(this.#nowMs)) this.#moveBudgets.delete(rate)
-    return this.#moveBudgets.size > 0 || this.#options.bytesPerSecond() !== null
+    return this.#moveBudgets.size > 0 || this.#bytesPerSecond() !== null
   }
 
   appliesTo(replica: PartitionReplica): boolean {
@@ -71,14 +67,14 @@ export class ReassignmentThrottle {
   }
 
   /** Wakes the fetches after `waitMs` at the latest. */
-  wakeLater(waiting: WakeableFetches, waitMs: number): void {
+  wakeLater(waiting: ParkedFetches, waitMs: number): void {
     if (this.#isStopped) return
     this.#throttledFetches.add(waiting)
     const wakesAtMs = this.#nowMs + waitMs
     if (this.#timer !== null && this.#wakesAtMs <= wakesAtMs) return
     this.#timer?.cancel()
     this.#wakesAtMs = wakesAtMs
-    this.#timer = this.#options.clock.setTimer(waitMs, () => this.wake())
+    this.#timer = this.#context.environment.clock.setTimer(waitMs, () => this.wake())
   }
 
   /** Wakes all waiting fetches. Call it when the budget, the limit or the set of throttled replicas changes. */
@@ -97,11 +93,10 @@ export class ReassignmentThrottle {
   }
 
   #budgetsOf(replica: PartitionReplica): readonly ThrottleBudget[] {
-    const { image, bytesPerSecond, isFirstCopy } = this.#options
-    const partition = partitionOf(image(), replica)
+    const partition = partitionOf(this.#context.image(), replica)
     const isAdded = partition !== null && isBeingAdded(partition, replica.replicaId)
-    if (!isAdded && isFirstCopy?.() !== true) return NO_BUDGETS
-    this.#brokerBudget.setRate(bytesPerSecond(), this.#nowMs)
+    if (!isAdded && this.#isFirstCopy?.() !== true) return NO_BUDGETS
+    this.#brokerBudget.setRate(this.#bytesPerSecond(), this.#nowMs)
     const budgets = this.#brokerBudget.hasRateLimit ? [this.#brokerBudget] : []
     const rate = isAdded ? partition.reassignment!.throttleBytesPerSecond : undefined
     if (rate === undefined) return budgets
@@ -112,6 +107,6 @@ export class ReassignmentThrottle {
   }
 
   get #nowMs(): number {
-    return this.#options.clock.monotonicMs()
+    return this.#context.environment.clock.monotonicMs()
   }
 }

@@ -26,16 +26,21 @@ import type { Connection, ReceivedMessage } from '../../io/net/connection.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, NodeId, Offset, PartitionKey } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import type { FollowerDisk } from '../cluster/follower-liveness-tracker.ts'
-import type { BrokerCounters } from '../common/broker-counters.ts'
-import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
-import type { FollowerRole } from '../partition/follower-role.ts'
-import type { Partition } from '../partition/partition.ts'
-import { ContinuedFetches } from './continued-fetches.ts'
-import { buildFetchState, type FetchState, isSameFetchState, toFetchResponse } from './fetch-state.ts'
-import { type LogOperation, LogOperations } from './log-operations.ts'
+import type { BrokerContext } from '../cluster/broker-context.ts'
+import type { FollowerDisk } from '../partition/follower-checks.ts'
+import {
+  buildFetchState,
+  type FetchState,
+  type FollowerRole,
+  isSameFetchState,
+  type LogOperation,
+  LogOperations,
+  toFetchResponse,
+} from '../partition/follower-role.ts'
+import type { LeaderFetcher, Partition } from '../partition/partition.ts'
+import type { LeaderLiveness } from '../partition/replica-read.ts'
+import { ContinuedFetches, StandingWindow } from './pushed-responses.ts'
 import type { PartitionReplica, ReassignmentThrottle } from './reassignment-throttle.ts'
-import { StandingWindow } from './standing-window.ts'
 
 /** The timeout of a fetch, on top of its `maxWaitMs`. */
 const FETCH_TIMEOUT_MARGIN_MS = 5_000
@@ -71,21 +76,11 @@ interface FetchInFlight {
 
 type FetchResponse = ReceivedMessage<ResponseOf<typeof replicaFetch>>
 
-export interface ReplicaFetcherOptions {
-  readonly environment: BrokerEnvironment
-  readonly settings: BrokerSettings
-  readonly leaderId: NodeId
-  readonly connect: () => Promise<Connection>
-  readonly brokerEpoch: () => BrokerEpoch | null
-  readonly counters: BrokerCounters
-  readonly nodeId: NodeId
+export class ReplicaFetcher implements LeaderFetcher, LeaderLiveness {
+  readonly #context: BrokerContext
+  readonly #leaderId: NodeId
   /** Limits the replication traffic of reassignments. Shared by the fetchers of all leaders. */
-  readonly throttle: ReassignmentThrottle
-  readonly disk: () => FollowerDisk
-}
-
-export class ReplicaFetcher {
-  readonly #options: ReplicaFetcherOptions
+  readonly #throttle: ReassignmentThrottle
   readonly #receiveBuffers: ReceiveBuffers
   /** The follower's half of the fetch session. It knows what the leader remembers, and so which partitions a request must list. */
   readonly #sessionReader = new FetchSessionReader<FetchState>({ id: FETCH_SESSION_ID, isSameFetchState })
@@ -94,13 +89,13 @@ export class ReplicaFetcher {
   readonly #awaited = new Set<PartitionKey>()
   readonly #continued = new ContinuedFetches({
     move: (parts) => this.#receiveBuffers.move(parts),
-    waitingMaxBytes: () => this.#options.settings.replicaFetchResponseMaxBytes,
+    waitingMaxBytes: () => this.#context.settings.replicaFetchResponseMaxBytes,
     // Removing and adding the partition makes the session ignore its responses until a request has listed it again.
     onAbandoned: (key) => {
       this.#sessionReader.remove(key)
       this.#sessionReader.add(key)
     },
-    onAppended: (key, flushedOffset) => this.reportFlush({ key }, flushedOffset),
+    onAppended: (key, flushedOffset) => this.reportFlush(key, flushedOffset),
   })
   /** At most two, oldest first. */
   readonly #fetchesInFlight: FetchInFlight[] = []
@@ -133,13 +128,16 @@ export class ReplicaFetcher {
   /** Lets consumers wait for the delayed high watermarks. It lasts from the first consumer read until the next response. */
   #highWatermarkWait: { readonly done: Deferred<void>; readonly timer: Timer } | null = null
 
-  constructor(options: ReplicaFetcherOptions) {
-    this.#options = options
-    this.#receiveBuffers = options.environment.listenerCapacity?.receiveBuffers ?? UNPOOLED_BUFFERS
-    this.#lastResponseAtMs = options.environment.clock.monotonicMs()
+  constructor(context: BrokerContext, leaderId: NodeId, throttle: ReassignmentThrottle) {
+    const { clock, listenerCapacity } = context.environment
+    this.#context = context
+    this.#leaderId = leaderId
+    this.#throttle = throttle
+    this.#receiveBuffers = listenerCapacity?.receiveBuffers ?? UNPOOLED_BUFFERS
+    this.#lastResponseAtMs = clock.monotonicMs()
     this.#lastSentAtMs = this.#lastResponseAtMs
-    this.#window = new StandingWindow(options.environment.clock, () => this.#maybeSendFetch())
-    this.#sleeper = new InterruptibleSleep(options.environment.clock)
+    this.#window = new StandingWindow(clock, () => this.maybeSendFetch())
+    this.#sleeper = new InterruptibleSleep(clock)
   }
 
   /** When the leader last responded; initially, when this fetcher was created. */
@@ -167,20 +165,20 @@ export class ReplicaFetcher {
     this.#followerRoles.set(partition.key, role)
     this.#sessionReader.add(partition.key)
     role.replica.setLeaderLiveness(this)
-    this.#maybeSendFetch()
+    this.maybeSendFetch()
   }
 
-  remove(partition: Pick<Partition, 'key'>): void {
-    this.#followerRoles.delete(partition.key)
-    this.#sessionReader.remove(partition.key)
-    this.#continued.delete(partition.key)
-    this.#awaited.delete(partition.key)
-    this.#unreportedFlushes.delete(partition.key)
+  remove(key: PartitionKey): void {
+    this.#followerRoles.delete(key)
+    this.#sessionReader.remove(key)
+    this.#continued.delete(key)
+    this.#awaited.delete(key)
+    this.#unreportedFlushes.delete(key)
   }
 
   stop(): void {
     // The session must forget the partitions too, so that a late response starts no write.
-    for (const key of this.#followerRoles.keys()) this.remove({ key })
+    for (const key of this.#followerRoles.keys()) this.remove(key)
     this.#backoffTimer?.cancel()
     this.#sleeper.stop()
     this.#window.end()
@@ -189,17 +187,14 @@ export class ReplicaFetcher {
 
   /** Call when the partition's fetch state may have changed, so that the next request checks whether to list it. */
   markChanged(partition: Partition): void {
+    if (this.#sleeper.isStopped) return
     this.#sessionReader.markMaybeChanged(partition.key)
     if (this.#continued.has(partition.key)) this.#continued.check(partition.key)
     // The fetch state may be the one that the leader has already answered, so an idle partition would get no response.
     else if (partition.follower?.logChanges.hasReleasedRecords)
       this.#sessionReader.markForResending(partition.key)
     else return
-    this.#maybeSendFetch()
-  }
-
-  wake(): void {
-    this.#maybeSendFetch()
+    this.maybeSendFetch()
   }
 
   /** The first consumer read sends a fetch at once. The leader then responds to the waiting one, with the delayed high watermarks. */
@@ -210,12 +205,12 @@ export class ReplicaFetcher {
     this.#consumerReadAtMs = this.#lastSentAtMs
     if (!isFirst || !this.#isLeaderServing || !this.#sessionReader.isOpen) return
     this.#mustRevokeDelay = true
-    const { clock } = this.#options.environment
+    const { clock } = this.#context.environment
     this.#highWatermarkWait ??= {
       done: deferred(),
       timer: clock.setTimer(HIGH_WATERMARK_DELAY_MAX_MS, () => this.#endHighWatermarkWait()),
     }
-    this.#maybeSendFetch()
+    this.maybeSendFetch()
   }
 
   /** Whether the leader has a fetch or a standing window, with which it can send new records. */
@@ -235,7 +230,7 @@ export class ReplicaFetcher {
    * @returns whether the connection is lost, or a fetch response is overdue
    */
   checkLeader(isReachable: boolean): boolean {
-    const { environment, settings } = this.#options
+    const { environment, settings } = this.#context
     const nowMs = environment.clock.monotonicMs()
     const waitMaxMs = settings.replicaFetchWaitMaxMs
     if (isReachable && nowMs - this.#lastSentAtMs > waitMaxMs + KEEPALIVE_MARGIN_MS) this.sendKeepalive()
@@ -250,13 +245,13 @@ export class ReplicaFetcher {
   sendKeepalive(): void {
     if (!this.#session?.connection.isOpen) return
     const { connection, brokerEpoch } = this.#session
-    const { diskFull, diskFault } = this.#options.disk()
-    this.#lastSentAtMs = this.#options.environment.clock.monotonicMs()
+    const { diskFull, diskFault } = this.#disk()
+    this.#lastSentAtMs = this.#context.environment.clock.monotonicMs()
     connection.notify(flushNotification, { brokerEpoch, partitions: [], diskFull, diskFault })
   }
 
   /** Reports an fsync to the leader: at once if the partition is in the session, otherwise with the next fetch. */
-  reportFlush({ key }: Pick<Partition, 'key'>, flushedOffset: Offset): void {
+  reportFlush(key: PartitionKey, flushedOffset: Offset): void {
     this.#sessionReader.markMaybeChanged(key)
     if (!this.#sessionReader.isFetchOffsetSent(key) && !this.#continued.has(key)) return
     this.#unreportedFlushes.set(key, { role: this.#followerRoles.get(key)!, flushedOffset })
@@ -272,8 +267,8 @@ export class ReplicaFetcher {
     this.#unreportedFlushes.clear()
     if (this.#session === null) return
     const { connection, brokerEpoch } = this.#session
-    if (!connection.isOpen || brokerEpoch !== this.#options.brokerEpoch()) return
-    const { diskFull, diskFault } = this.#options.disk()
+    if (!connection.isOpen || brokerEpoch !== this.#context.brokerEpoch()) return
+    const { diskFull, diskFault } = this.#disk()
     for (let start = 0; start < partitions.length; start += PARTITIONS_PER_REQUEST_MAX) {
       const part = partitions.slice(start, start + PARTITIONS_PER_REQUEST_MAX)
       connection.notify(flushNotification, { brokerEpoch, partitions: part, diskFull, diskFault })
@@ -281,7 +276,7 @@ export class ReplicaFetcher {
   }
 
   /** Sends a fetch, unless two are in flight or there is nothing new to send. Safe to call at any time. */
-  #maybeSendFetch(): void {
+  maybeSendFetch(): void {
     if (this.#isFetchDue()) this.#connectAndFetch().catch((error: unknown) => this.#failProcess(error))
   }
 
@@ -304,7 +299,8 @@ export class ReplicaFetcher {
 
   /** Reads the dynamic configs once for all partitions of a request. */
   #fetchStateLookup(): (key: PartitionKey) => FetchState | null {
-    const { settings, throttle } = this.#options
+    const { settings } = this.#context
+    const throttle = this.#throttle
     const maxBytes = Math.min(settings.replicaFetchMaxBytes, settings.replicaFetchResponseMaxBytes)
     return (key) => {
       if (this.#continued.has(key)) {
@@ -324,7 +320,7 @@ export class ReplicaFetcher {
   }
 
   #toPartitionReplica({ topicId, partition }: FollowerRole): PartitionReplica {
-    return { topicId, partition, replicaId: this.#options.nodeId }
+    return { topicId, partition, replicaId: this.#context.nodeId }
   }
 
   /** Sets a timer for the earliest end of a partition's backoff or throttle delay. */
@@ -332,26 +328,23 @@ export class ReplicaFetcher {
     let shortestMs = Number.POSITIVE_INFINITY
     for (const key of this.#sessionReader.partitionsToSend) {
       const role = this.#followerRoles.get(key)!
-      const delayMs = Math.max(
-        role.remainingBackoffMs,
-        this.#options.throttle.waitMs(this.#toPartitionReplica(role)),
-      )
+      const delayMs = Math.max(role.remainingBackoffMs, this.#throttle.waitMs(this.#toPartitionReplica(role)))
       if (delayMs > 0) shortestMs = Math.min(shortestMs, delayMs)
     }
     if (!Number.isFinite(shortestMs)) return
     this.#backoffTimer?.cancel()
-    this.#backoffTimer = this.#options.environment.clock.setTimer(Math.ceil(shortestMs), () =>
-      this.#maybeSendFetch(),
+    this.#backoffTimer = this.#context.environment.clock.setTimer(Math.ceil(shortestMs), () =>
+      this.maybeSendFetch(),
     )
   }
 
   async #connectAndFetch(): Promise<void> {
-    const { environment, leaderId } = this.#options
+    const { environment, peers } = this.#context
     let connection: Connection | null = null
     this.#isConnecting = true
     this.#awaitingResponseSinceMs ??= environment.clock.monotonicMs()
     try {
-      connection = await this.#options.connect()
+      connection = await peers.connect(this.#leaderId)
       this.#connectionLostAtMs = null
       this.#isConnecting = false
       // Build the request only after connecting: meanwhile logs may be flushed, and this broker may stop following a partition.
@@ -361,12 +354,12 @@ export class ReplicaFetcher {
       const { code, message } = toVltavaError(thrown)
       if (code === 'CONNECTION_LOST' || code === 'CONNECTION_FAILED')
         this.#connectionLostAtMs ??= environment.clock.monotonicMs()
-      environment.log.debug('replica-fetch-failed', { leaderId, code, reason: message })
+      environment.log.debug('replica-fetch-failed', { leaderId: this.#leaderId, code, reason: message })
       await this.#sleeper.sleep(FETCH_RETRY_BACKOFF_MS)
     } finally {
       if (connection === null) this.#isConnecting = false
     }
-    this.#maybeSendFetch()
+    this.maybeSendFetch()
   }
 
   /** The fetch loop. A second fetch in flight has a loop of its own. */
@@ -377,11 +370,11 @@ export class ReplicaFetcher {
         if (this.#fetchesInFlight.length === 0) this.#awaitingResponseSinceMs = null
         break
       }
-      this.#maybeSendFetch()
+      this.maybeSendFetch()
       let operations: readonly LogOperation[]
       try {
         const response = await this.#sendFetch(prepared)
-        this.#lastResponseAtMs = this.#options.environment.clock.monotonicMs()
+        this.#lastResponseAtMs = this.#context.environment.clock.monotonicMs()
         operations = this.#handleResponse(prepared.request, response.body, response.payload)
         this.#listenToPushes(prepared, response)
       } catch (error) {
@@ -406,7 +399,7 @@ export class ReplicaFetcher {
 
   /** Builds the next request, and counts it as in flight. Returns null if there is nothing to send, or no broker epoch to send it with. */
   #prepareFetch(connection: Connection): FetchInFlight | null {
-    const brokerEpoch = this.#options.brokerEpoch()
+    const brokerEpoch = this.#context.brokerEpoch()
     if (this.#sleeper.isStopped || brokerEpoch === null) return null
     const session = this.#session
     if (session?.connection !== connection || session.brokerEpoch !== brokerEpoch) {
@@ -423,7 +416,7 @@ export class ReplicaFetcher {
       this.#sessionReader.requestFailed(request)
       return null
     }
-    const sentAtMs = this.#options.environment.clock.monotonicMs()
+    const sentAtMs = this.#context.environment.clock.monotonicMs()
     const heldMs = this.#window.onFetch(sentAtMs)
     // The time in which a fetch was held back counts as part of its wait, so that a silent leader is noticed no later.
     const waitedMs = Math.min(Math.floor(heldMs), this.#standingMs)
@@ -431,7 +424,7 @@ export class ReplicaFetcher {
     const linkBytes = Math.ceil(
       FETCH_SIZE_LIMIT_FRACTION * (connection.transferMonitor?.nextFetchMaxBytes ?? Number.POSITIVE_INFINITY),
     )
-    const maxBytes = Math.min(this.#options.settings.replicaFetchResponseMaxBytes, linkBytes)
+    const maxBytes = Math.min(this.#context.settings.replicaFetchResponseMaxBytes, linkBytes)
     const prepared: FetchInFlight = {
       connection,
       request,
@@ -448,7 +441,7 @@ export class ReplicaFetcher {
   }
 
   #maxWaitMs({ session }: SessionRequest<FetchState>, waitedMs: number): number {
-    const waitMs = this.#options.settings.replicaFetchWaitMaxMs - waitedMs
+    const waitMs = this.#context.settings.replicaFetchWaitMaxMs - waitedMs
     const isConcurrent = session === null && this.#fetchesInFlight.length > 0
     return isConcurrent ? Math.min(waitMs, CONCURRENT_FETCH_WAIT_MAX_MS) : waitMs
   }
@@ -456,7 +449,7 @@ export class ReplicaFetcher {
   #sendFetch(prepared: FetchInFlight): Promise<FetchResponse> {
     const { connection, request, brokerEpoch, maxWaitMs, maxBytes, heldMs } = prepared
     const { session, forgotten } = request
-    const { diskFull, diskFault } = this.#options.disk()
+    const { diskFull, diskFault } = this.#disk()
     const allowsLateHighWatermarks = this.#consumerReadAtMs === null
     const partitions = request.updates.map(({ fetchState }) => fetchState.body)
     return connection.request(
@@ -485,7 +478,7 @@ export class ReplicaFetcher {
     body: ResponseOf<typeof replicaFetch>,
     payload: Uint8Array,
   ): readonly LogOperation[] {
-    const { counters, throttle } = this.#options
+    const { counters } = this.#context
     const { sessionId, about, partitions } = body
     const states = this.#sessionReader.handleResponse(request, {
       sessionId,
@@ -508,7 +501,7 @@ export class ReplicaFetcher {
       const batches = start === end ? NO_BYTES : payload.subarray(start, end)
       if (batches.length > 0) {
         counters.topic(role.topicId).replicationBytesIn += batches.length
-        throttle.charge(this.#toPartitionReplica(role), batches.length)
+        this.#throttle.charge(this.#toPartitionReplica(role), batches.length)
       }
       if (response.continuesAt !== undefined || this.#continued.has(key))
         this.#continued.receive(key, fetchState, { response, batches }, operations)
@@ -520,7 +513,7 @@ export class ReplicaFetcher {
   }
 
   get #standingMs(): number {
-    return Math.min(STANDING_WINDOW_MS, Math.floor(this.#options.settings.replicaFetchWaitMaxMs / 2))
+    return Math.min(STANDING_WINDOW_MS, Math.floor(this.#context.settings.replicaFetchWaitMaxMs / 2))
   }
 
   #listenToPushes(fetch: FetchInFlight, { body, payload, pushes }: FetchResponse): void {
@@ -547,7 +540,7 @@ export class ReplicaFetcher {
 
   #onPushesEnded(fetch: FetchInFlight): void {
     if (!this.#window.end(fetch)) return
-    const { clock } = this.#options.environment
+    const { clock } = this.#context.environment
     if (!fetch.connection.isOpen) this.#connectionLostAtMs ??= clock.monotonicMs()
     // The connection may be in the middle of closing.
     queueMicrotask(() => this.#continueAfter([]))
@@ -560,13 +553,13 @@ export class ReplicaFetcher {
         .then(() => this.#fetchAfterLogOperation(operation))
         .catch((error: unknown) => this.#failProcess(error))
     // Do not fetch while a response is still being written to the logs: the fetch that follows it will include these partitions.
-    if (this.#responsesBeingApplied === 0) this.#maybeSendFetch()
+    if (this.#responsesBeingApplied === 0) this.maybeSendFetch()
   }
 
   /** Resolves when all operations have finished, or after LOG_WRITE_WAIT_MAX_MS. */
   #whenApplied(operations: readonly LogOperation[]): Promise<void> {
     return new Promise((resolve) => {
-      const timer = this.#options.environment.clock.setTimer(LOG_WRITE_WAIT_MAX_MS, resolve)
+      const timer = this.#context.environment.clock.setTimer(LOG_WRITE_WAIT_MAX_MS, resolve)
       let pendingCount = operations.length
       for (const operation of operations) {
         const onDone = (): void => {
@@ -587,7 +580,7 @@ export class ReplicaFetcher {
     const next = new LogOperations()
     for (const { key, role, truncatedBefore } of partitions) {
       const records = role.logChanges.truncatedRecords - truncatedBefore
-      if (records > 0) this.#options.counters.topic(role.topicId).truncatedRecords += records
+      if (records > 0) this.#context.counters.topic(role.topicId).truncatedRecords += records
       if (this.#continued.has(key)) this.#continued.onApplied(key, role, next)
       // After a forced recovery, the follower stays out of the ISR until it has checked that its last batch equals the leader's. Only a
       // response starts that check, and the leader sends none for an idle partition unless a request lists it again.
@@ -597,7 +590,12 @@ export class ReplicaFetcher {
     this.#continueAfter(next.started)
   }
 
+  #disk(): FollowerDisk {
+    const { directory, vitals } = this.#context
+    return { diskFull: directory.readOnlyReason !== null, diskFault: vitals.sidelined?.fault }
+  }
+
   #failProcess(error: unknown): void {
-    this.#options.environment.process.fail('a replica fetch could not be carried out', error)
+    this.#context.environment.process.fail('a replica fetch could not be carried out', error)
   }
 }

@@ -1,47 +1,33 @@
-// Gives each partition that this broker follows to the ReplicaFetcher of its leader. A fetcher is created with its first partition,
-// and stopped with its last.
-import type { Connection } from '../../io/net/connection.ts'
-import type { NodeId, Offset } from '../../model/ids.ts'
+import type { NodeId } from '../../model/ids.ts'
+import type { BrokerContext } from '../cluster/broker-context.ts'
 import type { FollowerRole } from '../partition/follower-role.ts'
-import type { LeaderFetchers, Partition } from '../partition/partition.ts'
-import { ReplicaFetcher, type ReplicaFetcherOptions } from './replica-fetcher.ts'
+import type { Partition } from '../partition/partition.ts'
+import type { ReassignmentThrottle } from './reassignment-throttle.ts'
+import { ReplicaFetcher } from './replica-fetcher.ts'
 
-export interface ReplicaFetchersOptions extends Omit<ReplicaFetcherOptions, 'leaderId' | 'connect'> {
-  readonly connect: (nodeId: NodeId) => Promise<Connection>
-}
-
-/** The fetchers of a broker, one for each leader. A partition belongs to at most one of them (INV-14). */
-export class ReplicaFetchers implements LeaderFetchers {
-  readonly #options: ReplicaFetchersOptions
+export class ReplicaFetchers {
+  readonly #context: BrokerContext
+  readonly #throttle: ReassignmentThrottle
   readonly #fetchers = new Map<NodeId, ReplicaFetcher>()
-  readonly #leaderIds = new Map<Partition, NodeId>()
 
-  constructor(options: ReplicaFetchersOptions) {
-    this.#options = options
+  constructor(context: BrokerContext, throttle: ReassignmentThrottle) {
+    this.#context = context
+    this.#throttle = throttle
   }
 
-  follow(partition: Partition, role: FollowerRole): void {
-    this.unfollow(partition)
+  /** The partition's previous role must have been unfollowed. */
+  follow(partition: Partition, role: FollowerRole): ReplicaFetcher {
     const { leaderId } = role
-    let fetcher = this.#fetchers.get(leaderId)
-    if (fetcher === undefined) {
-      fetcher = new ReplicaFetcher({
-        ...this.#options,
-        leaderId,
-        connect: () => this.#options.connect(leaderId),
-      })
-      this.#fetchers.set(leaderId, fetcher)
-    }
-    this.#leaderIds.set(partition, leaderId)
+    const fetcher =
+      this.#fetchers.get(leaderId) ?? new ReplicaFetcher(this.#context, leaderId, this.#throttle)
+    this.#fetchers.set(leaderId, fetcher)
     fetcher.add(partition, role)
+    return fetcher
   }
 
-  unfollow(partition: Partition): void {
-    const leaderId = this.#leaderIds.get(partition)
-    if (leaderId === undefined) return
-    this.#leaderIds.delete(partition)
+  unfollow(partition: Partition, { leaderId }: FollowerRole): void {
     const fetcher = this.#fetchers.get(leaderId)
-    fetcher?.remove(partition)
+    fetcher?.remove(partition.key)
     if (fetcher?.isIdle !== true) return
     fetcher.stop()
     this.#fetchers.delete(leaderId)
@@ -52,12 +38,6 @@ export class ReplicaFetchers implements LeaderFetchers {
     let count = 0
     for (const fetcher of this.#fetchers.values()) if (fetcher.isFetching(partition)) count++
     return count
-  }
-
-  /** Makes the next fetch report the replica's current offsets to its leader. */
-  markChanged(partition: Partition): void {
-    const leaderId = this.#leaderIds.get(partition)
-    if (leaderId !== undefined) this.#fetchers.get(leaderId)?.markChanged(partition)
   }
 
   /** Lets each fetcher send a keepalive if it needs one and its leader is reachable. Returns whether any leader is missed. */
@@ -81,17 +61,11 @@ export class ReplicaFetchers implements LeaderFetchers {
 
   /** Call it when the rate limit for reassignments, or the set of replicas that it applies to, has changed. */
   wake(): void {
-    for (const fetcher of this.#fetchers.values()) fetcher.wake()
-  }
-
-  reportFlush(partition: Partition, flushedOffset: Offset): void {
-    const leaderId = this.#leaderIds.get(partition)
-    if (leaderId !== undefined) this.#fetchers.get(leaderId)?.reportFlush(partition, flushedOffset)
+    for (const fetcher of this.#fetchers.values()) fetcher.maybeSendFetch()
   }
 
   stop(): void {
     for (const fetcher of this.#fetchers.values()) fetcher.stop()
     this.#fetchers.clear()
-    this.#leaderIds.clear()
   }
 }

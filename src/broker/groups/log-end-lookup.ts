@@ -15,7 +15,7 @@ import {
   type TopicPartition,
 } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
+import { PeerRequestBatcher } from '../cluster/peers.ts'
 import type { LeaderQueryOptions } from '../requests/lag-meter.ts'
 
 /** The wait for one lookup at a near leader. An offset commit waits for at most two: the one already in flight, and its own. */

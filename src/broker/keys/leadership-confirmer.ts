@@ -9,7 +9,7 @@ import { confirmLeader } from '../../formats/protocol/keys/confirm-leader.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
+import { PeerRequestBatcher } from '../cluster/peers.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 

@@ -1,9 +1,59 @@
-// Requests that wait at a partition (Kafka's purgatory): an acks=all produce until its records are committed, a DeleteRecords
-// until all ISR members have applied it, and a fetch until there is data.
+// Requests that wait at a partition (Kafka's purgatory): an append until it is written, an acks=all produce until its records are
+// committed, a DeleteRecords until all ISR members have applied it, and a fetch until there is data.
 
+import { CoalescedTask } from '../../base/async/coalesced-task.ts'
+import { deferred } from '../../base/async/deferred.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
 import type { PartitionLeader } from '../../core/replication/partition-leader.ts'
-import type { VltavaError } from '../../model/errors.ts'
+import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset } from '../../model/ids.ts'
+
+export interface WriteListener {
+  onWriteSucceeded?(): void
+  onWriteFailed(error: unknown): void
+}
+
+interface WatchedWrite {
+  readonly written: Promise<void>
+  readonly listeners: WriteListener[]
+  readonly notified: Promise<void>
+}
+
+/**
+ * Reports the outcome of the appends of one request or fetch response, without a promise and two closures for every partition. Appends to
+ * many logs can share one write, and so one `written` promise. Consecutive appends that do also share one subscription to it.
+ */
+export class WriteWatcher {
+  #latest: WatchedWrite | null = null
+
+  /** Returns a promise that all listeners of the write share. It resolves once they are notified, and rejects if one throws. */
+  watch(written: Promise<void>, listener: WriteListener): Promise<void> {
+    const write = this.#latest?.written === written ? this.#latest : this.#subscribe(written)
+    write.listeners.push(listener)
+    return write.notified
+  }
+
+  #subscribe(written: Promise<void>): WatchedWrite {
+    const listeners: WriteListener[] = []
+    const notified = written.then(
+      () => {
+        this.#closeSubscription(written)
+        for (const listener of listeners) listener.onWriteSucceeded?.()
+      },
+      (error: unknown) => {
+        this.#closeSubscription(written)
+        for (const listener of listeners) listener.onWriteFailed(error)
+      },
+    )
+    this.#latest = { written, listeners, notified }
+    return this.#latest
+  }
+
+  /** A listener that joined a subscription after its notification would never be called. */
+  #closeSubscription(written: Promise<void>): void {
+    if (this.#latest?.written === written) this.#latest = null
+  }
+}
 
 /** A produce request that waits for the high watermark, or with acks=1 the leader's fsync, to reach `endOffset`. */
 export interface PendingAck {
@@ -130,7 +180,7 @@ export class PendingDeletions {
 }
 
 /** `wake` makes a parked fetch read again and decide whether it can complete. It must not add to a wait list synchronously. */
-export interface ParkedFetch {
+interface ParkedFetch {
   wake(): void
 }
 
@@ -207,5 +257,81 @@ export class ParkedFetches {
       if (watchers === this.#watcherList || this.#watchers?.has(watcher))
         watcher.onChange(isHighWatermarkOnly)
     }
+  }
+}
+
+interface DelayedFetchOptions {
+  readonly clock: Clock
+  readonly connection: { onClose(callback: () => void): () => void }
+  readonly maxWaitMs: number
+  /** The lists that the fetch joins while it waits. A partition wakes the fetches in its list when it changes. */
+  readonly waitLists: readonly ParkedFetches[]
+  /** Skips the first attempt. Set it if the caller has just found that the request cannot complete, and has not awaited anything since. */
+  readonly isJustChecked?: boolean
+}
+
+/** A parked request, like Kafka's delayed operations. It fails with CONNECTION_LOST if its connection closes. */
+export class DelayedFetch<Result> implements ParkedFetch {
+  readonly #result = deferred<Result>()
+  readonly result = this.#result.promise
+  /** Whether `maxWaitMs` is over, so that `tryComplete` must complete the request. */
+  isExpired = false
+  isDone = false
+  readonly #waitLists: readonly ParkedFetches[]
+  readonly #tryComplete: (delayed: DelayedFetch<Result>) => void
+  readonly #timer: Timer
+  readonly #retry = new CoalescedTask(() => this.tryNow())
+  #removeCloseListener: () => void = () => {}
+
+  /** `tryComplete` is called now, after partitions change, and at the timeout. If it throws, the request fails. */
+  constructor(options: DelayedFetchOptions, tryComplete: (delayed: DelayedFetch<Result>) => void) {
+    this.#waitLists = options.waitLists
+    this.#tryComplete = tryComplete
+    this.#timer = options.clock.setTimer(options.maxWaitMs, () => {
+      this.isExpired = true
+      this.tryNow()
+    })
+    for (let i = 0; i < this.#waitLists.length; i++) this.#waitLists[i]!.add(this)
+    this.#removeCloseListener = options.connection.onClose(() => {
+      this.fail(new VltavaError('CONNECTION_LOST', 'The reader has gone.'))
+    })
+    if (this.isDone) this.#removeCloseListener()
+    // Try once now: a partition may have changed while the caller was reading files.
+    if (options.isJustChecked !== true) this.tryNow()
+  }
+
+  /**
+   * Schedules a retry instead of running it now. One produce request, write or fetch changes many partitions in one loop, and a retry after
+   * that loop puts them all in one response.
+   */
+  wake(): void {
+    this.#retry.schedule()
+  }
+
+  tryNow(): void {
+    if (this.isDone) return
+    try {
+      this.#tryComplete(this)
+    } catch (error) {
+      this.fail(error)
+    }
+  }
+
+  /** Unparks the request first, so that the side effects of `buildResult` cannot wake it. */
+  complete(buildResult: () => Result): void {
+    this.#unpark()
+    this.#result.resolve(buildResult())
+  }
+
+  fail(error: unknown): void {
+    if (!this.isDone) this.#unpark()
+    this.#result.reject(error)
+  }
+
+  #unpark(): void {
+    this.isDone = true
+    this.#timer.cancel()
+    this.#removeCloseListener()
+    for (let i = 0; i < this.#waitLists.length; i++) this.#waitLists[i]!.remove(this)
   }
 }

@@ -8,6 +8,7 @@
 // still need, and it retries after disk errors. Two kinds of records are saved. A *tail* that may have been committed is copied to a
 // file for the operator. On a standby, PointGuard copies a log before it loses records of the *point*, which is the consistent state
 // to which a recovery would take the standby's logs back. docs/internals/deletions.md lists what permits each change.
+
 import { AssertionError } from '../../base/assert.ts'
 import type { LogFields } from '../../base/log.ts'
 import { hasMissedRemovals } from '../../core/log/compaction.ts'
@@ -17,35 +18,28 @@ import {
   pendingLogStartOffset,
 } from '../../core/replication/deletion-limits.ts'
 import type { FetchResponse, PartitionFollower } from '../../core/replication/partition-follower.ts'
-import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import type { LeaderCompaction } from '../../io/storage/partition-log/log-compaction.ts'
 import type { LocalStart } from '../../io/storage/partition-log/log-truncation.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
-import type { Offset, PartitionKey } from '../../model/ids.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import type { LocalStartLoader } from './local-start-loader.ts'
-import type { PointGuard } from './point-guard.ts'
-import type { ReadableFollower } from './readable-replica.ts'
+import { OFFSETS_TOPIC } from '../../model/group-names.ts'
+import type { Offset } from '../../model/ids.ts'
+import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
+import type { PointGuard } from '../common/point-guard.ts'
+import type { LocalStartLoader } from './remote-replica.ts'
+import type { ReadableFollower } from './replica-read.ts'
+import type { RoleContext, RoleHost, TopicLimits } from './role-context.ts'
 
 const RETRY_MS = 1_000
 
-export interface FollowerLogChangesOptions {
-  readonly environment: BrokerEnvironment
-  readonly key: PartitionKey
-  readonly log: PartitionLog
-  readonly stateMachine: PartitionFollower
-  readonly directory: Pick<LogDirectory, 'lowerHighWatermark' | 'saveTail' | 'saveGivenUpTail'>
-  readonly pointGuard: Pick<PointGuard, 'limitsOf' | 'beforeDiscard'>
-  /** Whether to save the records that a forced recovery has given up. False if the topic's records are of no use to an operator. */
-  readonly savesGivenUpTail: boolean
-  /** Returns null while this broker's metadata shows no objects for the partition. The leader's metadata may be newer. */
-  readonly createStartLoader: () => LocalStartLoader | null
-}
-
 export class FollowerLogChanges {
-  readonly #options: FollowerLogChangesOptions
+  readonly #context: RoleContext
+  readonly #host: RoleHost
   readonly #log: PartitionLog
+  readonly #stateMachine: PartitionFollower
+  /** Is told when consumers must not read, and knows whether the follower role has ended. */
   readonly #replica: ReadableFollower
+  /** Whether to save the records that a forced recovery has given up. The state of groups and transactions is of no use to an operator. */
+  readonly #savesGivenUpTail: boolean
   #comparedFromOffset: Offset = 0
   /**
    * Set if the leader's log began after the records that this follower knew to be committed. The records below this offset can then no
@@ -57,12 +51,14 @@ export class FollowerLogChanges {
   #frozenHighWatermark: Offset | null = null
   #truncatedRecordCount = 0
 
-  /** @param replica is told when consumers must not read, and knows whether the follower role has ended */
-  constructor(options: FollowerLogChangesOptions, replica: ReadableFollower) {
-    this.#options = options
-    this.#log = options.log
+  constructor(context: RoleContext, host: RoleHost, replica: ReadableFollower, { topicName }: TopicLimits) {
+    this.#context = context
+    this.#host = host
+    this.#log = host.log
+    this.#stateMachine = replica.stateMachine
     this.#replica = replica
-    this.#hasGap = options.log.hasGap
+    this.#savesGivenUpTail = topicName !== OFFSETS_TOPIC && topicName !== TRANSACTIONS_TOPIC
+    this.#hasGap = host.log.hasGap
   }
 
   /**
@@ -113,10 +109,10 @@ export class FollowerLogChanges {
 
   /** Call when the leader accepts the fetch position of a log that was not known to match its own, before the state machine sees that. */
   onCompared(leaderLogStartOffset: Offset): void {
-    const { stateMachine, pointGuard, key } = this.#options
-    const log = { leaderLogStartOffset, highWatermark: stateMachine.highWatermark }
+    const log = { leaderLogStartOffset, highWatermark: this.#stateMachine.highWatermark }
     this.#comparedFromOffset = leaderLogStartOffset
-    this.#doubtfulBelow = doubtfulBelow(log, pointGuard.limitsOf(key)) || this.#doubtfulBelow
+    this.#doubtfulBelow =
+      doubtfulBelow(log, this.#context.pointGuard.limitsOf(this.#host.key)) || this.#doubtfulBelow
   }
 
   /**
@@ -126,7 +122,8 @@ export class FollowerLogChanges {
   localStartFor(response: FetchResponse<unknown>): LocalStart | null {
     if (response.kind !== 'error' || response.code !== 'OFFSET_MOVED_TO_TIERED_STORAGE') return null
     if (response.logStartOffset! <= this.#log.logEndOffset && !this.hasGap) return null
-    this.#localStartLoader ??= this.#options.createStartLoader()
+    // There is no loader while this broker's metadata shows no objects for the partition. The leader's metadata may be newer.
+    this.#localStartLoader ??= this.#host.remote?.createStartLoader() ?? null
     return this.#localStartLoader?.poll(response.logStartOffset!) ?? null
   }
 
@@ -140,7 +137,7 @@ export class FollowerLogChanges {
     const own = { logEndOffset, removedBelow: compaction.removedBelow }
     if (!hasMissedRemovals(own, { removedBelow, highWatermark: response.highWatermark })) return response
     const fields = { topicId, partition, logEndOffset, removedBelow }
-    this.#options.environment.log.warn('log-missed-tombstones', fields)
+    this.#context.environment.log.warn('log-missed-tombstones', fields)
     return { kind: 'outdated', logStartOffset: response.logStartOffset }
   }
 
@@ -163,11 +160,10 @@ export class FollowerLogChanges {
 
   /** Deletes the records below the leader's log start offset, and then releases the frozen high watermark. */
   async #advanceLogStart(): Promise<void> {
-    const { pointGuard, key } = this.#options
     const { topicId, partition } = this.#log
     for (let offset = this.#pendingLogStartOffset; offset !== null; offset = this.#pendingLogStartOffset) {
       try {
-        if (offset > pointGuard.limitsOf(key).startOffset) {
+        if (offset > this.#context.pointGuard.limitsOf(this.#host.key).startOffset) {
           await this.#protectPoint(0, 'the leader has deleted records before they were copied')
           if (this.#replica.hasEnded) return
         }
@@ -186,10 +182,11 @@ export class FollowerLogChanges {
    * because compaction may have dropped earlier records on account of a record or a transaction marker that goes now.
    */
   async truncate(action: { readonly offset: Offset; readonly belowHighWatermark: boolean }): Promise<void> {
-    const { stateMachine, environment, log } = this.#options
-    const fields = { ...this.#logFields(action.offset), leaderEpoch: stateMachine.leaderEpoch }
+    const { environment } = this.#context
+    const log = this.#log
+    const fields = { ...this.#logFields(action.offset), leaderEpoch: this.#stateMachine.leaderEpoch }
     this.#replica.invalidateReads()
-    if (stateMachine.mustSaveTail(action.offset)) {
+    if (this.#stateMachine.mustSaveTail(action.offset)) {
       await this.#save('saveTail', action.offset, fields)
       if (this.#replica.hasEnded) return
     }
@@ -201,36 +198,36 @@ export class FollowerLogChanges {
       mustEmptyOnTruncation(action.offset, {
         compactedBelow,
         hasTransactions: log.producers.transactionsFlag.isSet,
-        mayLoseCommitted: stateMachine.mayLoseCommitted(action.offset),
+        mayLoseCommitted: this.#stateMachine.mayLoseCommitted(action.offset),
       })
     // A log empties itself if it is truncated within its compacted part.
     const offset = emptiesLog ? Math.min(action.offset, compactedBelow - 1) : action.offset
     if (!(await this.#discardFrom(emptiesLog ? 0 : action.offset, () => log.truncateTo(offset), fields)))
       return
     this.#truncatedRecordCount += fields.logEndOffset - log.logEndOffset
-    stateMachine.truncated(log.logEndOffset)
+    this.#stateMachine.truncated(log.logEndOffset)
   }
 
   /** Empties the log, which then starts at `offset`. */
   async restartAt(offset: Offset): Promise<void> {
-    const { stateMachine, environment, log } = this.#options
+    const log = this.#log
     const fields = this.#logFields(offset)
     this.#replica.invalidateReads()
-    environment.log.warn('log-restarted', fields)
+    this.#context.environment.log.warn('log-restarted', fields)
     if (!(await this.#discardFrom(0, () => log.truncateFullyAndStartAt(offset), fields))) return
     // Records that the leader has deleted do not count as truncated.
     this.#truncatedRecordCount += Math.max(0, fields.logEndOffset - offset)
-    stateMachine.restarted()
+    this.#stateMachine.restarted()
   }
 
   /** Empties the log, which then starts at the end of an object. The earlier records stay readable in the object store. */
   async restartAfterObjects(start: LocalStart): Promise<void> {
-    const { stateMachine, environment, log } = this.#options
+    const log = this.#log
     const fields = this.#logFields(start.offset)
     this.#replica.invalidateReads()
     if (!(await this.#discardFrom(0, () => log.startAfterObjects(start), fields))) return
-    environment.log.info('log-started-from-store', fields)
-    stateMachine.restarted()
+    this.#context.environment.log.info('log-started-from-store', fields)
+    this.#stateMachine.restarted()
   }
 
   /**
@@ -238,15 +235,15 @@ export class FollowerLogChanges {
    * batch there. The high watermark stays frozen until `advanceLogStartAfter` has trimmed the log.
    */
   async restartAtBatch(baseOffset: Offset, append: () => Promise<void> | null): Promise<void> {
-    const { stateMachine, log } = this.#options
+    const log = this.#log
     const startOffset = log.localLogStartOffset
     const fields = this.#logFields(baseOffset)
-    this.#freezeHighWatermark(Math.max(stateMachine.highWatermark, startOffset))
+    this.#freezeHighWatermark(Math.max(this.#stateMachine.highWatermark, startOffset))
     this.#replica.invalidateReads()
     // Keep the log start offset: if it moved back and this replica became leader, deleted records and used offsets would return.
     const empty = (): Promise<void> => log.truncateFullyAndStartAt(baseOffset, { keepsStart: true })
     if ((await this.#discardFrom(0, empty, fields)) && !this.#replica.hasEnded) await append()
-    else stateMachine.appendRejected()
+    else this.#stateMachine.appendRejected()
     // The next role inherits this log, whose end must not be below its start.
     if (log.logEndOffset < startOffset)
       await this.#retry(() => log.truncateFullyAndStartAt(startOffset), fields)
@@ -254,7 +251,7 @@ export class FollowerLogChanges {
 
   /** The leader's log start offset, capped at this log's end. */
   get #leaderLogStartOffset(): Offset {
-    return Math.min(this.#options.stateMachine.logStartOffset, this.#log.logEndOffset)
+    return Math.min(this.#stateMachine.logStartOffset, this.#log.logEndOffset)
   }
 
   get #pendingLogStartOffset(): Offset | null {
@@ -264,7 +261,7 @@ export class FollowerLogChanges {
       leaderLogStartOffset: this.#leaderLogStartOffset,
       doubtfulBelow: this.#doubtfulBelow,
     }
-    return pendingLogStartOffset(log, this.#options.pointGuard.limitsOf(this.#options.key))
+    return pendingLogStartOffset(log, this.#context.pointGuard.limitsOf(this.#host.key))
   }
 
   /** Returns the frozen value, which is an earlier one if the high watermark was frozen already. */
@@ -285,8 +282,8 @@ export class FollowerLogChanges {
    * @returns false if the role ended before the truncation
    */
   async #discardFrom(offset: Offset, truncate: () => Promise<void>, fields: LogFields): Promise<boolean> {
-    const { givenUpFrom } = this.#options.stateMachine
-    if (givenUpFrom !== null && this.#options.savesGivenUpTail) {
+    const { givenUpFrom } = this.#stateMachine
+    if (givenUpFrom !== null && this.#savesGivenUpTail) {
       await this.#save('saveGivenUpTail', givenUpFrom, fields)
       if (this.#replica.hasEnded) return false
     }
@@ -302,7 +299,8 @@ export class FollowerLogChanges {
   }
 
   async #save(method: 'saveTail' | 'saveGivenUpTail', offset: Offset, fields: LogFields): Promise<void> {
-    const { directory, environment, log } = this.#options
+    const { directory, environment } = this.#context
+    const log = this.#log
     await this.#retry(async () => {
       const path = await directory[method]({ log, offset, isCancelled: () => this.#replica.hasEnded })
       if (path !== null) environment.log.warn('log-tail-saved', { ...fields, path })
@@ -310,8 +308,11 @@ export class FollowerLogChanges {
   }
 
   #protectPoint(offset: Offset, reason: string): Promise<void> | null {
-    const { pointGuard, key, log } = this.#options
-    return pointGuard.beforeDiscard(key, offset, reason, { log, isCancelled: () => this.#replica.hasEnded })
+    const log = this.#log
+    return this.#context.pointGuard.beforeDiscard(this.#host.key, offset, reason, {
+      log,
+      isCancelled: () => this.#replica.hasEnded,
+    })
   }
 
   /**
@@ -320,11 +321,11 @@ export class FollowerLogChanges {
    * @returns false if the role ended first
    */
   async #retry(step: () => Promise<void>, fields: LogFields): Promise<boolean> {
-    const { directory, key, log } = this.#options
+    const log = this.#log
     for (;;) {
       try {
         await step()
-        await directory.lowerHighWatermark(key, log.logEndOffset)
+        await this.#context.directory.lowerHighWatermark(this.#host.key, log.logEndOffset)
         return true
       } catch (thrown) {
         await this.#pauseAfterFailure('truncation-failed', fields, thrown)
@@ -335,7 +336,7 @@ export class FollowerLogChanges {
 
   #pauseAfterFailure(event: string, fields: LogFields, error: unknown): Promise<void> {
     if (error instanceof AssertionError) throw error
-    const { clock, log } = this.#options.environment
+    const { clock, log } = this.#context.environment
     this.#replica.markReplicationFailing()
     log.error(event, { ...fields, error })
     return new Promise((resolve) => clock.setTimer(RETRY_MS, resolve))

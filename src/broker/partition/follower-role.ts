@@ -1,31 +1,47 @@
-// Keeps a follower's log a copy of its leader's, for one leader epoch. ReplicaFetcher asks this role what to fetch, and gives it each
-// response. The role lets its pure core (PartitionFollower) decide what the response means. Usually it then appends the batches, and
-// the next fetch reports the new log end to the leader. After a failure it backs off. Every change that removes records is left to
-// FollowerLogChanges.
+// Keeps a follower's log a copy of its leader's, for one leader epoch. ReplicaFetcher asks what to fetch (`buildFetchState`), and gives the
+// role each response (`LogOperations`). The role lets its pure core (PartitionFollower) decide what the response means. Usually it then
+// appends the batches, and the next fetch reports the new log end to the leader. After a failure it backs off. Every change that removes
+// records is left to FollowerLogChanges.
 
 import { AssertionError } from '../../base/assert.ts'
 import type { ArrivalMark } from '../../core/log/retention.ts'
-import type {
-  FetchRequest,
-  FetchResponse,
-  FollowerAction,
+import { discardableBelowEpoch } from '../../core/metadata/accepted-loss.ts'
+import { isBeingAdded } from '../../core/metadata/reassignment.ts'
+import { recoveryToFollow } from '../../core/replication/deletion-limits.ts'
+import {
+  type BatchComparison,
+  type FetchRequest,
+  type FetchResponse,
+  type FollowerAction,
   PartitionFollower,
 } from '../../core/replication/partition-follower.ts'
-import { baseOffsetOf, HEADER_BYTES, nextOffsetOf } from '../../formats/record/batch-format.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import type { replicaFetch } from '../../formats/protocol/replica-fetch.ts'
+import { replicaRead } from '../../formats/protocol/replica-read.ts'
+import { baseOffsetOf, crcOf, HEADER_BYTES, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { validateBatches } from '../../formats/record/batch-validation.ts'
 import { clipLeadingEmptyBatch } from '../../formats/record/empty-batch.ts'
 import type { LeaderCompaction } from '../../io/storage/partition-log/log-compaction.ts'
 import type { LocalStart } from '../../io/storage/partition-log/log-truncation.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
+import { errorNameForCode } from '../../model/error-codes.ts'
 import { toVltavaError } from '../../model/errors.ts'
-import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
+import type {
+  LeaderEpoch,
+  NodeId,
+  Offset,
+  PartitionIndex,
+  PartitionKey,
+  TopicId,
+  TopicPartition,
+} from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import type { Peers } from '../cluster/peers.ts'
-import { compareLastBatch } from './batch-comparison.ts'
-import { FollowerLogChanges, type FollowerLogChangesOptions } from './follower-log-changes.ts'
-import type { LogConflicts } from './log-conflicts.ts'
-import { ReadableFollower, type ReadableFollowerOptions } from './readable-replica.ts'
-import { type WriteListener, WriteWatcher } from './write-watcher.ts'
+import { type WriteListener, WriteWatcher } from './delayed-requests.ts'
+import { FollowerLogChanges } from './follower-log-changes.ts'
+import { ReadableFollower } from './replica-read.ts'
+import type { PartitionTargetState, RoleContext, RoleHost } from './role-context.ts'
 
 /**
  * The backoff after a failed fetch or append. The usual cause is metadata that arrives a few milliseconds later. It doubles with
@@ -40,13 +56,6 @@ export interface LeaderBatches extends LeaderCompaction {
   readonly bytes: Uint8Array
 }
 
-export interface FollowerRoleOptions
-  extends FollowerLogChangesOptions,
-    Omit<ReadableFollowerOptions, 'clock'> {
-  readonly peers: Pick<Peers, 'toBroker'>
-  readonly conflicts: Pick<LogConflicts, 'onTruncationRefused'>
-}
-
 export class FollowerRole implements TopicPartition, WriteListener {
   readonly kind = 'follower'
   readonly stateMachine: PartitionFollower
@@ -54,7 +63,8 @@ export class FollowerRole implements TopicPartition, WriteListener {
   /** Serves the consumers that read from this follower. */
   readonly replica: ReadableFollower
   readonly logChanges: FollowerLogChanges
-  readonly #options: FollowerRoleOptions
+  readonly #context: RoleContext
+  readonly #host: RoleHost
   /** The latest log operation, such as an append. Appends to many logs may share it. */
   #logOperation: Promise<void> | null = null
   /** The log end offset after the append in flight; null without one. */
@@ -62,12 +72,14 @@ export class FollowerRole implements TopicPartition, WriteListener {
   #backoffUntilMs: number | null = null
   #failureCount = 0
 
-  constructor(options: FollowerRoleOptions) {
-    this.#options = options
-    this.stateMachine = options.stateMachine
-    this.log = options.log
-    this.replica = new ReadableFollower({ ...options, clock: options.environment.clock })
-    this.logChanges = new FollowerLogChanges(options, this.replica)
+  /** The target's image must name a leader. */
+  constructor(context: RoleContext, host: RoleHost, highWatermark: Offset, target: PartitionTargetState) {
+    this.#context = context
+    this.#host = host
+    this.log = host.log
+    this.stateMachine = createStateMachine(context, host.log, highWatermark, target)
+    this.replica = new ReadableFollower(context, host, this.stateMachine, target)
+    this.logChanges = new FollowerLogChanges(context, host, this.replica, target.limits)
   }
 
   get topicId(): TopicId {
@@ -92,7 +104,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
 
   get remainingBackoffMs(): number {
     if (this.#backoffUntilMs === null) return 0
-    const remainingMs = this.#backoffUntilMs - this.#options.environment.clock.monotonicMs()
+    const remainingMs = this.#backoffUntilMs - this.#context.environment.clock.monotonicMs()
     if (remainingMs <= 0) this.#backoffUntilMs = null
     return Math.max(0, remainingMs)
   }
@@ -185,7 +197,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
 
   /** False while consumer fetches are parked on this follower: `tick` must then reject them if the leader stops responding. */
   get isIdle(): boolean {
-    return this.#options.highWatermarkWaiters.isEmpty
+    return this.#host.highWatermarkWaiters.isEmpty
   }
 
   tick(): void {
@@ -219,14 +231,14 @@ export class FollowerRole implements TopicPartition, WriteListener {
           ? this.logChanges.restartAt(action.offset)
           : this.logChanges.restartAfterObjects(localStart)
       case 'compare': // The log is from before a forced recovery, so its last batch must be checked against the leader's.
-        return compareLastBatch(this.#options.peers, this.leaderId, this.log).then(async (result) => {
+        return compareLastBatch(this.#context.peers, this.leaderId, this.log).then(async (result) => {
           if (!this.replica.hasEnded)
             await this.#applyFollowerAction(this.stateMachine.compared(result), null)
         })
       case 'conflict': {
         const { leaderId, leaderEpoch, highWatermark } = this.stateMachine
         const refusal = { leaderId, leaderEpoch, offset: action.offset, highWatermark }
-        this.#options.conflicts.onTruncationRefused(this.#options.key, refusal)
+        this.#context.conflicts.onTruncationRefused(this.#host.key, refusal)
         this.#backOff('OFFSET_OUT_OF_RANGE', `leader ${leaderId} lacks committed records`)
         return null
       }
@@ -251,7 +263,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
   #alignToLogEnd(batches: readonly LeaderBatches[]): readonly LeaderBatches[] {
     const [first, ...rest] = batches
     if (first === undefined) return batches
-    const parts = clipLeadingEmptyBatch(first.bytes, this.log.logEndOffset, this.#options.environment.cpu)
+    const parts = clipLeadingEmptyBatch(first.bytes, this.log.logEndOffset, this.#context.environment.cpu)
     return parts.length === 1 && parts[0] === first.bytes
       ? batches
       : [...parts.map((bytes) => ({ ...first, bytes })), ...rest]
@@ -295,7 +307,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
       // Validate all batches before appending any: after a partial append, PartitionFollower would have a stale log end offset.
       for (const { bytes } of batches) {
         validateBatches(bytes, {
-          cpu: this.#options.environment.cpu,
+          cpu: this.#context.environment.cpu,
           maxBytes: BATCH_ABSOLUTE_MAX_BYTES,
           origin: 'log',
           checkRecords: false,
@@ -319,7 +331,184 @@ export class FollowerRole implements TopicPartition, WriteListener {
     const { topicId, partition } = this
     const retryMs = Math.min(BACKOFF_MAX_MS, INITIAL_BACKOFF_MS * 2 ** this.#failureCount++)
     const backoffMs = code === 'DISK_FULL' ? DISK_FULL_RETRY_MS : retryMs
-    this.#backoffUntilMs = this.#options.environment.clock.monotonicMs() + backoffMs
-    this.#options.environment.log.debug('replica-fetch-refused', { topicId, partition, code, reason })
+    this.#backoffUntilMs = this.#context.environment.clock.monotonicMs() + backoffMs
+    this.#context.environment.log.debug('replica-fetch-refused', { topicId, partition, code, reason })
+  }
+}
+
+/**
+ * These leader epochs govern the truncation of a follower's log:
+ * - `lossEpoch` is the epoch that an unclean election or a forced recovery began. The follower may discard committed records of lower
+ *   epochs. It is -1 without such a decision, and once the replica has rejoined the ISR.
+ * - `recoveryEpoch` is the first epoch after the last forced recovery. The state machine gets it only while the log may still have records
+ *   that the recovery gave up: until the replica has rejoined the ISR, or until a standby has a point.
+ * - `suspectElectionEpoch` is the last epoch whose leader may have had an old copy of its disk. If the leader lacks records from before
+ *   that epoch, they may have been committed, so the follower saves them to a file before it truncates them.
+ * - `savesCommittedFromEpoch` is set for a standby, and for a replica that is being added. Such a follower saves committed records of this
+ *   or a later epoch to a file before it discards them.
+ */
+function createStateMachine(
+  { nodeId, pointGuard }: RoleContext,
+  log: PartitionLog,
+  highWatermark: Offset,
+  { image, brokers, recoveryEpoch = 0 }: PartitionTargetState,
+): PartitionFollower {
+  const lossEpoch = discardableBelowEpoch(image, nodeId)
+  const hasPoint = pointGuard.pointAtMs !== null
+  return new PartitionFollower({
+    leaderId: image.leader!,
+    leaderEpoch: image.leaderEpoch,
+    discardableBelowEpoch: lossEpoch,
+    recoveryEpoch: recoveryToFollow(recoveryEpoch, { discardableBelowEpoch: lossEpoch, hasPoint }),
+    suspectElectionEpoch: image.suspectElectionEpoch,
+    // A standby that is promoted to a replica counts as being added until it joins the ISR.
+    savesCommittedFromEpoch:
+      brokers.get(nodeId)?.isStandby || isBeingAdded(image, nodeId) ? recoveryEpoch : undefined,
+    logStartOffset: log.localLogStartOffset,
+    logEndOffset: log.logEndOffset,
+    flushedOffset: log.flushedOffset,
+    highWatermark,
+    epochs: log.epochs,
+  })
+}
+
+export type PartitionResponse = ResponseOf<typeof replicaFetch>['partitions'][number]
+
+/** A follower's fetch position in one partition. The fetch session remembers it, so requests list only the changed ones. */
+export interface FetchState {
+  readonly role: FollowerRole
+  readonly request: FetchRequest
+  readonly body: RequestOf<typeof replicaFetch>['partitions'][number]
+}
+
+/**
+ * Returns null while the partition cannot fetch: it is truncating, appending or backing off. `damaged` in the result keeps the follower out
+ * of the ISR. It is set if the log is partly corrupt, lacks records between the object store and its first segment, or must still be
+ * compared with the leader's after a forced recovery.
+ */
+export function buildFetchState(role: FollowerRole, maxBytes: number): FetchState | null {
+  const request = role.nextFetch()
+  if (request === null) return null
+  const { topicId, partition, log } = role
+  // This is the start of the local log, because DeleteRecords waits for the deletion on this disk. The start of the objects in the
+  // store needs no report, because it is committed in the metadata.
+  const logStartOffset = role.logChanges.reportedLogStartOffset
+  const damaged =
+    log.health.corruptRanges.length > 0 || role.logChanges.hasGap || role.stateMachine.awaitsComparison
+  const { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch } = request
+  const body = {
+    topicId,
+    partition,
+    currentLeaderEpoch,
+    fetchOffset,
+    flushedOffset,
+    lastFetchedEpoch,
+    maxBytes,
+    logStartOffset,
+    damaged,
+  }
+  return { role, request, body }
+}
+
+export function isSameFetchState(a: FetchState, b: FetchState): boolean {
+  return (
+    a.role === b.role &&
+    a.body.fetchOffset === b.body.fetchOffset &&
+    a.body.flushedOffset === b.body.flushedOffset &&
+    a.body.lastFetchedEpoch === b.body.lastFetchedEpoch &&
+    a.body.currentLeaderEpoch === b.body.currentLeaderEpoch &&
+    a.body.logStartOffset === b.body.logStartOffset &&
+    a.body.damaged === b.body.damaged
+  )
+}
+
+/**
+ * Turns a partition's entry of a response into the event that the state machine takes. The kind `outdated` tells the follower to empty its
+ * log, and to copy it again from the leader's log start offset.
+ */
+export function toFetchResponse(
+  response: PartitionResponse,
+  batches: Uint8Array,
+): FetchResponse<LeaderBatches> {
+  const { error, diverging, highWatermark, logStartOffset, compactedBelow, removedBelow } = response
+  if (error !== null) {
+    const code = errorNameForCode(error.code)
+    if (code === 'REPLICA_INCOMPLETE') return { kind: 'outdated', logStartOffset }
+    const hasStart = code === 'OFFSET_OUT_OF_RANGE' || code === 'OFFSET_MOVED_TO_TIERED_STORAGE'
+    return { kind: 'error', code, logStartOffset: hasStart ? logStartOffset : null }
+  }
+  if (diverging !== null) return { kind: 'diverging', ...diverging, logStartOffset }
+  const received = batches.length === 0 ? [] : [{ bytes: batches, compactedBelow, removedBelow }]
+  return { kind: 'records', batches: received, highWatermark, logStartOffset }
+}
+
+/** A log operation, such as a write, and the partitions that wait for it. */
+export interface LogOperation {
+  readonly done: Promise<void>
+  readonly partitions: {
+    readonly key: PartitionKey
+    readonly role: FollowerRole
+    /** The role's count of truncated records before the operation. The fetcher adds the increase to the metrics. */
+    readonly truncatedBefore: number
+  }[]
+}
+
+/**
+ * Applies the responses of several partitions together, so that their appends can share a write. It collects the writes and truncations
+ * that they start, so that ReplicaFetcher knows when each partition can fetch again.
+ */
+export class LogOperations {
+  readonly started: LogOperation[] = []
+  readonly #writes = new WriteWatcher()
+
+  /** Returns whether the partition must wait for an operation. */
+  apply(key: PartitionKey, { role, request }: FetchState, response: FetchResponse<LeaderBatches>): boolean {
+    const truncatedBefore = role.logChanges.truncatedRecords
+    const done = role.handleResponse(request, response, this.#writes)
+    if (done === null) return false
+    if (this.started.at(-1)?.done !== done) this.started.push({ done, partitions: [] })
+    this.started.at(-1)!.partitions.push({ key, role, truncatedBefore })
+    return true
+  }
+}
+
+const COMPARISON_TIMEOUT_MS = 5_000
+
+/**
+ * Compares a follower's last batch with the leader's batch at that offset. Equal leader epochs usually prove that two logs are equal. But a
+ * node whose disk was restored from an old copy can use an epoch twice, for different records. Normally the nodes of two such histories
+ * notice that their metadata differs, and do not replicate from each other. A forced recovery gives them the same metadata again. So a log
+ * from before a forced recovery is compared before it may join the ISR.
+ *
+ * The checksums are compared. They cover the producer and the timestamps too, so two histories do not match by chance.
+ * @returns `incomparable` if this log's batch is corrupt, if either disk lacks the batch, or if compaction may have changed the log;
+ * `failed` after any other error
+ */
+async function compareLastBatch(peers: Peers, leaderId: NodeId, log: PartitionLog): Promise<BatchComparison> {
+  const { topicId, partition, logEndOffset: endOffset } = log
+  const range = { offset: endOffset - 1, endOffset, maxBytes: 1 }
+  if (log.health.corruptRangeAt(range.offset) !== undefined) return 'incomparable'
+  // In a compacted log that has had transactions, an equal last batch proves too little. Compaction may have treated a transaction as
+  // committed, and a power loss may then have removed its marker. This log would keep records that the forced recovery has aborted.
+  if (log.compaction.compactedBelow > 0 && log.producers.transactionsFlag.isSet) return 'incomparable'
+  try {
+    const request = { topicId, partition, ...range }
+    const { body, payload } = await peers.toBroker(leaderId, replicaRead, request, {
+      timeoutMs: COMPARISON_TIMEOUT_MS,
+    })
+    if (body.error !== null) throw fromWireError(body.error)
+    const [own] = await log.read({ ...range, atLeastOneBatch: true })
+    if (own === undefined || payload.length < HEADER_BYTES) return 'incomparable'
+    const baseOffset = baseOffsetOf(own, 0)
+    if (baseOffset === baseOffsetOf(payload, 0) && crcOf(own, 0) === crcOf(payload, 0)) return 'same'
+    return baseOffset < Math.max(body.compactedBelow, log.compaction.compactedBelow)
+      ? 'incomparable'
+      : 'different'
+  } catch (thrown) {
+    if (thrown instanceof AssertionError) throw thrown
+    const { code } = toVltavaError(thrown)
+    return code === 'OFFSET_OUT_OF_RANGE' || code === 'OFFSET_MOVED_TO_TIERED_STORAGE'
+      ? 'incomparable'
+      : 'failed'
   }
 }

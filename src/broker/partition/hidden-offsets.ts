@@ -1,22 +1,30 @@
-// Counts the offsets that carry no record for a consumer: transaction markers, aborted records, and what compaction left of them.
-// No index has their number, so the batches are read, within a budget. Offsets that were not read count as records.
+// Counts and skips the *hidden* offsets, which carry no record for a consumer: transaction markers, and records that were aborted,
+// compacted away or erased. No index has their number, so the batches are read where such gaps may be, within a budget. Offsets that were
+// not read count as records.
 
+import { totalBytes } from '../../base/bytes.ts'
 import { AbortedBatches } from '../../core/log/aborted-transactions.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { baseOffsetOf, batchSizeOf, nextOffsetOf, recordsCountOf } from '../../formats/record/batch-format.ts'
 import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import { type ConsumerBound, hasOnlyRemoteFrom, type ReadRequest, type Replica } from './replica-read.ts'
+import {
+  type ConsumerBound,
+  hasOnlyRemoteFrom,
+  type ReadRequest,
+  type ReadResult,
+  type Replica,
+} from './replica-read.ts'
 
 /** The most that one request reads of a partition to get past hidden offsets. */
 export const HIDDEN_SCAN_MAX_BYTES = 16 * 1024 * 1024
 /** Most scans need only a marker or one batch. Each read costs at least this much of the budget. */
-export const FIRST_READ_BYTES = 4 * 1024
+const FIRST_READ_BYTES = 4 * 1024
 /** A scan's reads stay below the size at which a read takes a pooled buffer and starts a read-ahead. */
 export const HIDDEN_READ_MAX_BYTES = 32 * 1024
 
-export interface HiddenScan extends Pick<ReadRequest, 'waitsForStore'> {
+interface HiddenScan extends Pick<ReadRequest, 'waitsForStore'> {
   readonly isolation: ConsumerBound
   readonly fromOffset: Offset
   readonly endOffset: Offset
@@ -27,7 +35,7 @@ export interface HiddenScan extends Pick<ReadRequest, 'waitsForStore'> {
   readonly countsErased?: boolean
 }
 
-export interface HiddenOffsets {
+interface HiddenOffsets {
   readonly count: number
   /** The end of the run of hidden offsets that begins at `fromOffset`, as far as it was read. */
   readonly runEndOffset: Offset
@@ -74,10 +82,7 @@ export async function scanHiddenOffsets(replica: Replica, scan: HiddenScan): Pro
     const maxBytes = offset === fromOffset ? FIRST_READ_BYTES : HIDDEN_READ_MAX_BYTES
     const read = await replica.read({ offset, isolation, maxBytes, atLeastOneBatch: true, waitsForStore })
     if (read.batches.length === 0) break
-    found.readBytes += Math.max(
-      FIRST_READ_BYTES,
-      read.batches.reduce((sum, part) => sum + part.length, 0),
-    )
+    found.readBytes += Math.max(FIRST_READ_BYTES, totalBytes(read.batches))
     const aborted = new AbortedBatches(read.aborted)
     for (const part of read.batches)
       for (let at = 0; at < part.length && offset < endOffset; at += batchSizeOf(part, at)) {
@@ -107,4 +112,192 @@ function countMissing({ log }: Replica, batch: Uint8Array, fromOffset: Offset, e
   let count = endOffset - fromOffset
   while (cursor.next()) if (fromOffset <= cursor.offset && cursor.offset < endOffset) count--
   return count
+}
+
+export interface Walk extends Pick<ReadRequest, 'waitsForStore'> {
+  /** With 'lastStableOffset', aborted records do not count. Those of open transactions always do. */
+  readonly isolation: ConsumerBound
+  readonly fromOffset: Offset
+  /** Where the walk ends at the latest. It goes backward if this is below `fromOffset`. */
+  readonly untilOffset: Offset
+  readonly count: number
+  readonly maxBytes: number
+}
+
+export interface Walked {
+  /** Forward, the offset after the last record that was passed. Backward, that record's own offset. */
+  readonly offset: Offset
+  /** The records that were passed. A backward walk does not count those that it is sure to pass on its way to `untilOffset`. */
+  readonly records: number
+  /** False if the budget ended first. */
+  readonly isComplete: boolean
+}
+
+/** A backward walk gives up a range once it has this many records too many, and tries a shorter one. */
+const SURPLUS_RECORDS_MAX = 1024
+
+/** False if every offset from this one on has a record, so that a walk needs no read. */
+export function mayHaveGapsFrom(replica: Replica, offset: Offset): boolean {
+  return (
+    mayHideOffsetsFrom(replica, offset) ||
+    offset < replica.log.compaction.compactedBelow ||
+    replica.hidesErasedFrom?.(offset) === true
+  )
+}
+
+/**
+ * Moves through a log by records instead of offsets, for "the last N" and "shift by N".
+ * @throws VltavaError as `Replica.read` does
+ */
+export function walkRecords(replica: Replica, walk: Walk): Promise<Walked> {
+  const walker = new Walker(replica, walk)
+  const { fromOffset, untilOffset, count } = walk
+  return untilOffset < fromOffset ? walker.backward() : walker.forward(fromOffset, untilOffset, count)
+}
+
+/** Where the walk leads if each offset that it has not reached counts as a record. */
+export function estimatedEnd({ fromOffset, untilOffset, count }: Walk, walked: Walked): Offset {
+  const rest = walked.isComplete ? 0 : count - walked.records
+  return untilOffset < fromOffset
+    ? Math.max(untilOffset, walked.offset - rest)
+    : Math.min(untilOffset, walked.offset + rest)
+}
+
+class Walker {
+  readonly #replica: Replica
+  readonly #walk: Walk
+  #bytesLeft: number
+
+  constructor(replica: Replica, walk: Walk) {
+    this.#replica = replica
+    this.#walk = walk
+    this.#bytesLeft = walk.maxBytes
+  }
+
+  /**
+   * A log can only be read forward, so this counts one range after the other, each before the last. The ranges double, which crosses a gap
+   * of any length in few steps. The first is a single batch, so that even a small budget makes progress.
+   */
+  async backward(): Promise<Walked> {
+    const { fromOffset, untilOffset, count } = this.#walk
+    let [endOffset, records, span] = [fromOffset, 0, 1]
+    for (;;) {
+      const lowest = Math.max(untilOffset, this.#replica.log.logStartOffset)
+      const missing = count - records
+      if (endOffset - missing <= lowest) return { offset: lowest, records, isComplete: true }
+      if (missing === 0 || !mayHaveGapsFrom(this.#replica, endOffset - missing))
+        return { offset: endOffset - missing, records: count, isComplete: true }
+      const limit = span > missing ? missing + SURPLUS_RECORDS_MAX : Number.POSITIVE_INFINITY
+      const range = await this.forward(Math.max(lowest, endOffset - span), endOffset, limit, lowest)
+      if (!range.isComplete) return { offset: endOffset, records, isComplete: false }
+      if (range.records === limit) span = missing
+      else if (range.records < missing) {
+        endOffset = range.startOffset
+        records += range.records
+        span = range.records === 0 ? 2 * span : Math.min(2 * span, count - records)
+      } else {
+        // The range was just read within the budget, so reading it again at most doubles the cost.
+        const bytesLeft = this.#bytesLeft
+        this.#bytesLeft = Number.POSITIVE_INFINITY
+        const first = await this.forward(range.startOffset, endOffset, range.records - missing + 1)
+        if (this.#replica.log.logStartOffset <= range.startOffset)
+          return { offset: first.offset - 1, records: count, isComplete: true }
+        // Retention has shortened the range, so its count is out of date.
+        this.#bytesLeft = bytesLeft
+      }
+    }
+  }
+
+  /** @param lowest the walk begins with the whole batch of `fromOffset`, but not below this offset */
+  async forward(
+    fromOffset: Offset,
+    untilOffset: Offset,
+    count: number,
+    lowest: Offset = fromOffset,
+  ): Promise<Walked & { readonly startOffset: Offset }> {
+    const replica = this.#replica
+    let [startOffset, offset, records] = [fromOffset, fromOffset, 0]
+    while (offset < untilOffset && records < count) {
+      if (!mayHaveGapsFrom(replica, offset)) {
+        const passed = Math.min(untilOffset - offset, count - records)
+        return { startOffset, offset: offset + passed, records: records + passed, isComplete: true }
+      }
+      const read = this.#bytesLeft > 0 ? await this.#read(offset, offset === fromOffset) : { batches: [] }
+      if (read === null) {
+        offset = Math.min(untilOffset, replica.log.logStartOffset)
+        continue
+      }
+      if (read.batches.length === 0) return { startOffset, offset, records, isComplete: false }
+      if (offset === fromOffset) {
+        startOffset = Math.max(lowest, Math.min(offset, baseOffsetOf(read.batches[0]!, 0)))
+        offset = startOffset
+      }
+      const aborted = new AbortedBatches(read.aborted)
+      for (const part of read.batches)
+        for (
+          let at = 0;
+          at < part.length && offset < untilOffset && records < count;
+          at += batchSizeOf(part, at)
+        ) {
+          const endOffset = Math.min(nextOffsetOf(part, at), untilOffset)
+          const passed = aborted.isHidden(part, at)
+            ? { offset: endOffset, records: 0 }
+            : this.#passRecords(
+                part.subarray(at, at + batchSizeOf(part, at)),
+                offset,
+                endOffset,
+                count - records,
+              )
+          offset = passed.offset
+          records += passed.records
+        }
+    }
+    return { startOffset, offset, records, isComplete: true }
+  }
+
+  /** Returns null if retention has deleted the offset. */
+  async #read(offset: Offset, isFirst: boolean): Promise<Pick<ReadResult, 'batches' | 'aborted'> | null> {
+    const replica = this.#replica
+    // The next role may have truncated the log below this one's bounds.
+    if (replica.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+    try {
+      const read = await replica.read({
+        offset,
+        isolation: offset < replica.bounds.lastStableOffset ? this.#walk.isolation : 'highWatermark',
+        maxBytes: isFirst ? FIRST_READ_BYTES : HIDDEN_READ_MAX_BYTES,
+        atLeastOneBatch: true,
+        waitsForStore: this.#walk.waitsForStore,
+      })
+      const readBytes = totalBytes(read.batches)
+      this.#bytesLeft -= Math.max(FIRST_READ_BYTES, readBytes)
+      return read
+    } catch (thrown) {
+      if (thrown instanceof VltavaError && replica.log.logStartOffset > offset) return null
+      throw thrown
+    }
+  }
+
+  /** Passes up to `count` of the batch's records in a range of offsets. */
+  #passRecords(
+    batch: Uint8Array,
+    fromOffset: Offset,
+    endOffset: Offset,
+    count: number,
+  ): Pick<Walked, 'offset' | 'records'> {
+    const [baseOffset, nextOffset] = [baseOffsetOf(batch, 0), nextOffsetOf(batch, 0)]
+    const recordsCount = recordsCountOf(batch, 0)
+    if (recordsCount === nextOffset - baseOffset) {
+      const startOffset = Math.min(endOffset, Math.max(fromOffset, baseOffset))
+      const records = Math.min(endOffset - startOffset, count)
+      return { offset: startOffset + records, records }
+    }
+    if (recordsCount === 0 || (fromOffset <= baseOffset && nextOffset === endOffset && recordsCount < count))
+      return { offset: endOffset, records: recordsCount }
+    const { cpu } = this.#replica.log.files.segments.context
+    const cursor = new RecordCursor(batch, decompressRecords(batch, cpu))
+    let records = 0
+    while (cursor.next() && cursor.offset < endOffset)
+      if (cursor.offset >= fromOffset && ++records === count) return { offset: cursor.offset + 1, records }
+    return { offset: endOffset, records }
+  }
 }

@@ -10,12 +10,6 @@ const PUBLISH_WAIT_MAX_MS = 100
 /** How long the response to an admin request may wait for the logs that it creates or deletes. */
 const ADMIN_REQUEST_WAIT_MAX_MS = 1_000
 
-export interface ImagePublisherOptions {
-  readonly clock: Clock
-  readonly onPublished: (before: ClusterImage, after: ClusterImage) => void
-  readonly onFailure: (error: unknown) => void
-}
-
 /** Metadata images that clients do not see yet. They are published together, as the newest one. */
 interface PendingImages {
   unfinishedImageCount: number
@@ -31,20 +25,25 @@ interface PartitionChanges {
 }
 
 export class ImagePublisher {
-  readonly #options: ImagePublisherOptions
+  /** The image that clients see. */
+  publishedImage: ClusterImage = EMPTY_IMAGE
+  readonly #clock: Clock
+  readonly #onPublished: (before: ClusterImage, after: ClusterImage) => void
+  readonly #onFailure: (error: unknown) => void
   /** Unfinished partition changes, each kept for at most ADMIN_REQUEST_WAIT_MAX_MS. */
   readonly #unfinishedChanges = new Set<PartitionChanges>()
-  #publishedImage: ClusterImage = EMPTY_IMAGE
   #newestImage: ClusterImage = EMPTY_IMAGE
   #pendingImages: PendingImages | null = null
   #isStopped = false
 
-  constructor(options: ImagePublisherOptions) {
-    this.#options = options
-  }
-
-  get publishedImage(): ClusterImage {
-    return this.#publishedImage
+  constructor(
+    clock: Clock,
+    onPublished: (before: ClusterImage, after: ClusterImage) => void,
+    onFailure: (error: unknown) => void,
+  ) {
+    this.#clock = clock
+    this.#onPublished = onPublished
+    this.#onFailure = onFailure
   }
 
   get isNewestPublished(): boolean {
@@ -56,21 +55,20 @@ export class ImagePublisher {
    * for them without a time limit, because the broker must know the state of its logs before it serves.
    */
   add(image: ClusterImage, work: readonly Promise<void>[]): void {
-    const { clock } = this.#options
     const before = this.#newestImage
     this.#newestImage = image
     // During startup, a later image is published together with the first one and must not delay it.
-    if (before !== EMPTY_IMAGE && this.#publishedImage === EMPTY_IMAGE) return
+    if (before !== EMPTY_IMAGE && this.publishedImage === EMPTY_IMAGE) return
     this.#pendingImages ??= {
       unfinishedImageCount: 0,
-      timer: before === EMPTY_IMAGE ? null : clock.setTimer(PUBLISH_WAIT_MAX_MS, () => this.#publish()),
+      timer: before === EMPTY_IMAGE ? null : this.#clock.setTimer(PUBLISH_WAIT_MAX_MS, () => this.#publish()),
     }
     const pending = this.#pendingImages
     pending.unfinishedImageCount++
     const done = Promise.all(work)
     done.then(() => {
       if (--pending.unfinishedImageCount === 0 && this.#pendingImages === pending) this.#publish()
-    }, this.#options.onFailure)
+    }, this.#onFailure)
     if (work.length > 0 && before !== EMPTY_IMAGE) this.#trackPartitionChanges(before, image, done)
   }
 
@@ -90,7 +88,7 @@ export class ImagePublisher {
     const changes: PartitionChanges = {
       previousImageOffset: before.metadataOffset,
       imageOffset: after.metadataOffset,
-      done: settledWithin(this.#options.clock, [work], ADMIN_REQUEST_WAIT_MAX_MS).then(() => {
+      done: settledWithin(this.#clock, [work], ADMIN_REQUEST_WAIT_MAX_MS).then(() => {
         this.#unfinishedChanges.delete(changes)
       }),
     }
@@ -101,12 +99,12 @@ export class ImagePublisher {
     if (this.#isStopped) return
     this.#pendingImages?.timer?.cancel()
     this.#pendingImages = null
-    const before = this.#publishedImage
-    this.#publishedImage = this.#newestImage
+    const before = this.publishedImage
+    this.publishedImage = this.#newestImage
     try {
-      this.#options.onPublished(before, this.#publishedImage)
+      this.#onPublished(before, this.publishedImage)
     } catch (error) {
-      this.#options.onFailure(error)
+      this.#onFailure(error)
     }
   }
 }

@@ -2,16 +2,14 @@
 //
 // A proposal shrinks or expands the ISR, or is a `sync`. That keeps the ISR, and sets the partition's `synced` flag: every member has
 // fsynced all committed records.
-import type { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { IsrProposal, IsrResponse } from '../../core/replication/isr.ts'
 import { alterPartition } from '../../formats/protocol/alter-partition.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import { toVltavaError } from '../../model/errors.ts'
-import type { BrokerEpoch, TopicPartition } from '../../model/ids.ts'
+import type { TopicPartition } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import type { ControllerChannel } from '../cluster/controller-channel.ts'
-import type { BrokerCounters } from '../common/broker-counters.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { BrokerContext } from '../cluster/broker-context.ts'
 
 /** The backoff before an ISR proposal with an unknown outcome is retried. */
 const RETRY_BACKOFF_MS = 100
@@ -28,26 +26,20 @@ interface QueuedProposal {
   readonly proposal: IsrProposal
 }
 
-export interface IsrProposerOptions {
-  readonly environment: BrokerEnvironment
-  readonly controllerChannel: ControllerChannel
-  readonly sleeper: InterruptibleSleep
-  readonly brokerEpoch: () => BrokerEpoch | null
-  readonly counters: BrokerCounters
-}
-
 /**
  * Batches all queued proposals, with one request in flight at a time. Requests carry a sequence number, because the controller
  * must never process a proposal after its retry.
  */
 export class IsrProposer {
-  readonly #options: IsrProposerOptions
+  readonly #context: BrokerContext
+  readonly #sleeper: InterruptibleSleep
   #queuedProposals: QueuedProposal[] = []
   #isSending = false
   #requestSequence = 0
 
-  constructor(options: IsrProposerOptions) {
-    this.#options = options
+  constructor(context: BrokerContext) {
+    this.#context = context
+    this.#sleeper = new InterruptibleSleep(context.environment.clock)
   }
 
   propose(leader: ProposingLeader, proposal: IsrProposal): void {
@@ -55,16 +47,20 @@ export class IsrProposer {
     if (this.#isSending) return
     this.#isSending = true
     // Defer the send, so that the caller finishes first and other partitions can join the request.
-    this.#options.environment.clock.afterPendingIo(() => {
+    this.#context.environment.clock.afterPendingIo(() => {
       this.#sendQueuedProposals().catch((error: unknown) =>
-        this.#options.environment.process.fail('isr proposals stopped', error),
+        this.#context.environment.process.fail('isr proposals stopped', error),
       )
     })
   }
 
+  /** Ends the wait for a retry, and sends nothing more. */
+  stop(): void {
+    this.#sleeper.stop()
+  }
+
   async #sendQueuedProposals(): Promise<void> {
-    const { sleeper } = this.#options
-    while (this.#queuedProposals.length > 0 && !sleeper.isStopped) {
+    while (this.#queuedProposals.length > 0 && !this.#sleeper.isStopped) {
       const sent = this.#queuedProposals
         .splice(0, PARTITIONS_PER_REQUEST_MAX)
         .filter(({ leader }) => !leader.hasEnded)
@@ -74,7 +70,7 @@ export class IsrProposer {
       sent.forEach(({ leader, proposal }, i) => {
         if (!uncertain[i]) leader.onIsrResult(proposal, results[i]!)
       })
-      if (uncertain.includes(true)) await sleeper.sleep(RETRY_BACKOFF_MS)
+      if (uncertain.includes(true)) await this.#sleeper.sleep(RETRY_BACKOFF_MS)
       sent.forEach(({ leader, proposal }, i) => {
         if (uncertain[i]) leader.onIsrResult(proposal, results[i]!)
       })
@@ -83,14 +79,14 @@ export class IsrProposer {
   }
 
   #countResult({ change }: IsrProposal, result: IsrResponse): void {
-    const { counters } = this.#options
+    const { counters } = this.#context
     if (result.kind === 'error') counters.failedIsrUpdates++
     else if (change === 'shrink') counters.isrShrinks++
     else if (change === 'expand') counters.isrExpands++
   }
 
   async #send(sent: readonly QueuedProposal[]): Promise<readonly IsrResponse[]> {
-    const { environment, controllerChannel, brokerEpoch } = this.#options
+    const { environment, controllerChannel, brokerEpoch } = this.#context
     const epoch = brokerEpoch()
     if (sent.length === 0 || epoch === null)
       return sent.map(() => ({ kind: 'error', code: 'REQUEST_TIMED_OUT' }))

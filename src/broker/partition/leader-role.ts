@@ -2,7 +2,10 @@
 // an fsync or a follower's fetch, to its pure core (PartitionLeader). `apply` then carries out the result: it completes the produce
 // requests that are now committed, wakes waiting fetches, and sends ISR changes to the controller.
 
+import type { Clock } from '../../base/clock.ts'
+import { endOffsetAtRecovery } from '../../core/log/epoch-history.ts'
 import type { ArrivalMark } from '../../core/log/retention.ts'
+import { discardableBelowEpoch } from '../../core/metadata/accepted-loss.ts'
 import type { IsrProposal, IsrResponse } from '../../core/replication/isr.ts'
 import type { DivergingEpoch, FetchPosition, ReadError } from '../../core/replication/log-position.ts'
 import type {
@@ -10,50 +13,29 @@ import type {
   FollowerFetchResult,
   FollowerFlush,
   LeaderUpdate,
-  PartitionLeader,
 } from '../../core/replication/partition-leader.ts'
+import { PartitionLeader } from '../../core/replication/partition-leader.ts'
 import { stampLogAppendTime } from '../../formats/record/batch-format.ts'
 import { type ValidBatchListener, validateBatches } from '../../formats/record/batch-validation.ts'
+import type { KeyPartition, TimestampBounds } from '../../formats/record/record-rules.ts'
 import { buildMarker } from '../../formats/record/transaction-marker.ts'
 import type { LeaderAppendResult, PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
 import type { TransactionMarker, TransactionVersion } from '../../model/transactions/transaction.ts'
-import type { FollowerLivenessTracker } from '../cluster/follower-liveness-tracker.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { RemoteReads } from '../object-storage/reads/remote-reads.ts'
-import { type ParkedFetches, type PendingAck, PendingAcks, PendingDeletions } from './delayed-requests.ts'
-import type { IsrProposer } from './isr-proposer.ts'
-import type { LagCheck, Tickable } from './lag-check.ts'
-import { type ReadableReplica, requireLeaderEpoch } from './readable-replica.ts'
+import { type PendingAck, PendingAcks, PendingDeletions } from './delayed-requests.ts'
 import {
+  type ReadableReplica,
   type ReadRequest,
   type ReadResult,
   type ReplicaBounds,
   readReplica,
   replicaBounds,
+  requireLeaderEpoch,
 } from './replica-read.ts'
-import {
-  enforcedKeyPartition,
-  type TopicLimits,
-  timestampBoundsOf,
-  usesLogAppendTime,
-} from './topic-limits.ts'
+import type { PartitionTargetState, RoleContext, RoleHost, TopicLimits } from './role-context.ts'
 import { VerificationGuards } from './verification-guards.ts'
-
-export interface LeaderRoleOptions {
-  readonly environment: BrokerEnvironment
-  readonly stateMachine: PartitionLeader
-  readonly log: PartitionLog
-  readonly limits: TopicLimits
-  readonly highWatermarkWaiters: ParkedFetches
-  readonly isrProposer: Pick<IsrProposer, 'propose'>
-  readonly followerLiveness: FollowerLivenessTracker
-  readonly lagCheck: Pick<LagCheck, 'tickUntilIdle'>
-  /** This role's partition. After each event it is scheduled for the periodic follower lag check. */
-  readonly hostedPartition: Tickable
-  readonly remoteReads?: RemoteReads | undefined
-}
 
 export class LeaderRole implements ReadableReplica, TopicPartition {
   readonly kind = 'leader'
@@ -68,19 +50,47 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   /** The acks=1 requests that wait for the leader's fsync. Created lazily, because most partitions never have one. */
   #pendingFlushes: PendingAcks | null = null
   #verificationGuards: VerificationGuards | null = null
-  readonly #options: LeaderRoleOptions
+  readonly #context: RoleContext
+  readonly #host: RoleHost
   #limits: TopicLimits
   /** The last seen committed ISR. Each change creates a new array, so `===` detects it. */
   #isr: readonly NodeId[]
   #hasEnded = false
 
-  constructor(options: LeaderRoleOptions) {
-    this.#options = options
-    this.stateMachine = options.stateMachine
-    this.log = options.log
-    this.pendingDeletions = new PendingDeletions(options.stateMachine)
-    this.#isr = options.stateMachine.isr.isr
-    this.#limits = options.limits
+  /** The log must have begun the leader epoch of the target's image. */
+  constructor(context: RoleContext, host: RoleHost, highWatermark: Offset, target: PartitionTargetState) {
+    const { environment, settings, nodeId, followerLiveness } = context
+    const { image, brokers, brokerEpoch, limits } = target
+    const { log } = host
+    this.#context = context
+    this.#host = host
+    this.log = log
+    this.stateMachine = new PartitionLeader({
+      brokerId: nodeId,
+      brokerEpoch,
+      leaderEpoch: image.leaderEpoch,
+      partitionEpoch: image.partitionEpoch,
+      replicas: image.replicas,
+      observers: image.observers,
+      isr: image.isr,
+      elr: image.elr,
+      synced: image.synced,
+      brokers,
+      minInsyncReplicas: limits.minInsyncReplicas,
+      flushMessages: limits.flushMessages,
+      discardableBelowEpochOf: (replicaId) => discardableBelowEpoch(image, replicaId),
+      logStartOffset: log.logStartOffset,
+      logEndOffset: log.logEndOffset,
+      flushedOffset: log.flushedOffset,
+      highWatermark,
+      epochs: log.epochs,
+      lagTimeMaxMs: settings.replicaLagTimeMaxMs,
+      health: followerLiveness,
+      nowMs: environment.clock.monotonicMs(),
+    })
+    this.pendingDeletions = new PendingDeletions(this.stateMachine)
+    this.#isr = this.stateMachine.isr.isr
+    this.#limits = limits
   }
 
   get topicId(): TopicId {
@@ -100,7 +110,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   }
 
   get remoteReads(): RemoteReads | undefined {
-    return this.#options.remoteReads
+    return this.#context.remoteReads
   }
 
   get bounds(): ReplicaBounds {
@@ -122,7 +132,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   }
 
   get isFollowerDiskFull(): boolean {
-    const { followerLiveness } = this.#options
+    const { followerLiveness } = this.#context
     return this.stateMachine
       .describeReplicas()
       .some(({ replicaId }) => followerLiveness.isDiskFull(replicaId))
@@ -130,7 +140,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
 
   /** Whether a consumer at `offset` may be redirected to the standby. A silent standby may be dead, even if it looks caught up. */
   canStandbyServe(standbyId: NodeId, offset: Offset, lagMaxMs: number): boolean {
-    const { followerLiveness, environment } = this.#options
+    const { followerLiveness, environment } = this.#context
     if (followerLiveness.silentMs(standbyId) > followerLiveness.silenceUntilDownMs) return false
     const leader = { logEndOffset: this.stateMachine.logEndOffset, nowMs: environment.clock.monotonicMs() }
     return (
@@ -141,7 +151,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
 
   /** The observers and standbys that are alive, but lack records below `endOffset`. They serve consumers although no commit waits for them. */
   observersBehind(endOffset: Offset): readonly NodeId[] {
-    const { followerLiveness } = this.#options
+    const { followerLiveness } = this.#context
     return [...this.stateMachine.describeReplicas(), ...this.stateMachine.standbys.all]
       .filter(({ isObserver, logEndOffset }) => isObserver && logEndOffset < endOffset)
       .map(({ replicaId }) => replicaId)
@@ -207,7 +217,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
    * @throws VltavaError the errors of `appendValidated`, and TRANSACTION_COORDINATOR_FENCED
    */
   appendMarker(marker: TransactionMarker, version: TransactionVersion): LeaderAppendResult {
-    const { cpu, clock } = this.#options.environment
+    const { cpu, clock } = this.#context.environment
     const batch = buildMarker(marker, Math.max(0, Math.floor(clock.wallMs())), cpu)
     const appended = this.appendValidated(batch, -1, false, version)
     this.#verificationGuards?.onMarker(marker, version)
@@ -219,7 +229,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     this.#requireEnoughReplicas(acks)
     if (batches.length === 0)
       throw new VltavaError('INVALID_RECORD', 'There is no record batch for the partition.')
-    const { cpu, clock } = this.#options.environment
+    const { cpu, clock } = this.#context.environment
     try {
       validateBatches(batches, {
         cpu,
@@ -249,7 +259,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     transactionVersion: TransactionVersion = 1,
   ): LeaderAppendResult {
     this.#requireEnoughReplicas(acks)
-    const { cpu, clock } = this.#options.environment
+    const { cpu, clock } = this.#context.environment
     const arrivalMs = Math.floor(clock.wallMs())
     if (usesLogAppendTime(this.#limits)) stampLogAppendTime(batches, arrivalMs, cpu)
     // The mode tells the log what the response waits for: the write ('ack-on-write') or the fsync (the other two). With 'replicate-first',
@@ -324,13 +334,13 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   /** Carries out what the state machine has decided after an event. */
   apply(update: LeaderUpdate): void {
     if (this.#hasEnded) return
-    const { lagCheck, hostedPartition, highWatermarkWaiters, isrProposer } = this.#options
-    lagCheck.tickUntilIdle(hostedPartition)
+    const { lagCheck, isrProposer } = this.#context
+    lagCheck.tickUntilIdle(this.#host)
     if (!this.pendingDeletions.isEmpty) this.#releaseDeletions()
     if (update.highWatermarkAdvanced) {
       this.pendingAcks.release(update.highWatermark)
       this.#pendingFlushes?.release(update.highWatermark)
-      highWatermarkWaiters.wakeAll(true)
+      this.#host.highWatermarkWaiters.wakeAll(true)
     }
     this.#wakeIfIsrChanged()
     if (update.isrProposal !== null) isrProposer.propose(this, update.isrProposal)
@@ -341,7 +351,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   }
 
   tick(): void {
-    this.#options.followerLiveness.reportIfAnySilent(this.stateMachine.replicasBlockingCommit)
+    this.#context.followerLiveness.reportIfAnySilent(this.stateMachine.replicasBlockingCommit)
     this.apply(this.stateMachine.tick(this.#nowMs()))
   }
 
@@ -386,7 +396,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   }
 
   #nowMs(): number {
-    return this.#options.environment.clock.monotonicMs()
+    return this.#context.environment.clock.monotonicMs()
   }
 
   /** After an ISR change, wakes fetch sessions: a removed follower can rejoin only once its session revisits the partition. */
@@ -394,6 +404,34 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     const { isr } = this.stateMachine.isr
     if (isr === this.#isr) return
     this.#isr = isr
-    this.#options.highWatermarkWaiters.wakeAll()
+    this.#host.highWatermarkWaiters.wakeAll()
   }
+}
+
+export function enforcedKeyPartition({ keyPartition, keyCheck }: TopicLimits): KeyPartition | null {
+  return keyPartition ?? keyCheck ?? null
+}
+
+function usesLogAppendTime({ timestampType, isInternal }: TopicLimits): boolean {
+  return timestampType === 'LogAppendTime' && isInternal !== true
+}
+
+/** @returns null if any timestamp is allowed, as it is when the leader replaces them all. */
+function timestampBoundsOf(limits: TopicLimits, clock: Clock): TimestampBounds | null {
+  const { timestampBeforeMaxMs: beforeMaxMs = null, timestampAfterMaxMs: afterMaxMs = null } = limits
+  if (beforeMaxMs === null && afterMaxMs === null) return null
+  if (limits.isInternal === true || usesLogAppendTime(limits)) return null
+  return { nowMs: Math.floor(clock.wallMs()), beforeMaxMs, afterMaxMs }
+}
+
+/**
+ * The offset at which a leader's log ended after the forced recovery that began `recoveryEpoch`. A recovery may give up the end of a log,
+ * and later records then reuse the offsets from here on.
+ */
+export function recoveredEndOffset({ log, leaderEpoch }: LeaderRole, recoveryEpoch: LeaderEpoch): Offset {
+  const { epochs, logStartOffset, logEndOffset } = log
+  return endOffsetAtRecovery(
+    { entries: epochs.entries, logStartOffset, logEndOffset },
+    { leaderEpoch, recoveryEpoch },
+  )
 }

@@ -15,25 +15,18 @@ import {
   type TopicImage,
 } from '../../core/metadata/cluster-image.ts'
 import { type TopicConfig, topicConfigOf } from '../../core/metadata/settings/topic-configs.ts'
-import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import { LOG_SETTINGS_DEFAULT, type LogSettings } from '../../io/storage/partition-log/log-context.ts'
 import { CorruptLogError } from '../../io/storage/segment/batch-scan.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { type PartitionKey, partitionKey, partitionOfKey, type TopicPartition } from '../../model/ids.ts'
 import { isWrittenOnlyByBrokers, TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { CleanerSettings } from '../common/broker-environment.ts'
-import { Partition, type PartitionServices } from './partition.ts'
+import { Partition, type PartitionContext } from './partition.ts'
 
 /** A partition that the metadata assigns to this broker. */
 export interface LocalPartitionAssignment {
   readonly topic: TopicImage
   readonly image: PartitionImage
-}
-
-export interface LocalLogsOptions extends PartitionServices {
-  readonly directory: LogDirectory
-  /** Called when corruption in a log was found or repaired. */
-  readonly onCorruption: () => void
 }
 
 interface TopicSettings {
@@ -42,7 +35,9 @@ interface TopicSettings {
 }
 
 export class LocalLogs {
-  readonly #options: LocalLogsOptions
+  readonly #context: PartitionContext
+  /** Called when corruption in a log was found or repaired. */
+  readonly #onCorruption: () => void
   /** Partitions that may have files on disk, from the first attempt to create them until their deletion. */
   readonly #partitionsOnDisk: Set<PartitionKey>
   /** Logs that must not be opened or created: they are corrupt, or missing although this broker is in the ISR or ELR. */
@@ -53,10 +48,11 @@ export class LocalLogs {
   readonly #unsortedLogs = new Set<PartitionKey>()
   readonly #settingsByConfigs = new WeakMap<TopicImage['configs'], TopicSettings>()
 
-  constructor(options: LocalLogsOptions) {
-    this.#options = options
+  constructor(context: PartitionContext, onCorruption: () => void) {
+    this.#context = context
+    this.#onCorruption = onCorruption
     this.#partitionsOnDisk = new Set(
-      options.directory.partitions().map(({ topicId, partition }) => partitionKey(topicId, partition)),
+      context.directory.partitions().map(({ topicId, partition }) => partitionKey(topicId, partition)),
     )
   }
 
@@ -78,7 +74,7 @@ export class LocalLogs {
 
   /** Marks a log as damaged that lacks the records between the end of its objects in the store and its local start. */
   reportGap(partition: Partition, topic: TopicImage): void {
-    const { environment, onCorruption } = this.#options
+    const { environment } = this.#context
     const { log, topicId } = partition
     if (this.#unhealthyPartitions.has(partition)) return
     this.#unhealthyPartitions.add(partition)
@@ -91,7 +87,7 @@ export class LocalLogs {
       advice:
         'this replica lacks the records in between; it recovers by itself if an in-sync replica has them',
     })
-    onCorruption()
+    this.#onCorruption()
   }
 
   /** Parses the configs of a topic once for all its partitions. */
@@ -103,7 +99,7 @@ export class LocalLogs {
       this.#settingsByConfigs.set(configs, settings)
     }
     if (name !== TIMERS_TOPIC && name !== OFFSETS_TOPIC) return settings
-    return { ...settings, logSettings: withErasureLag(settings.logSettings, this.#options.settings.cleaner) }
+    return { ...settings, logSettings: withErasureLag(settings.logSettings, this.#context.settings.cleaner) }
   }
 
   isOffline(key: PartitionKey): boolean {
@@ -120,7 +116,7 @@ export class LocalLogs {
    * leaving the ISR and ELR.
    */
   markOfflineIfMissing(key: PartitionKey, { topic, image }: LocalPartitionAssignment): void {
-    const { directory, environment, nodeId } = this.#options
+    const { directory, environment, nodeId } = this.#context
     if (this.#partitionsOnDisk.has(key) || !isInIsrOrElr(image, nodeId)) return
     const target = partitionOfKey(key)
     // The data directory durably lists each log before its first use, so an unlisted log was never created and nothing is lost.
@@ -135,7 +131,7 @@ export class LocalLogs {
    * stay where they are, because no later topic gets their id.
    */
   findUnsortedLogs(image: ClusterImage): readonly PartitionKey[] {
-    const { directory, nodeId } = this.#options
+    const { directory, nodeId } = this.#context
     // After a forced recovery, the data directory is in the stage `unsorted` until each of its old logs is assigned or set aside.
     if (directory.recovery?.stage !== 'unsorted') return []
     for (const key of this.#partitionsOnDisk) {
@@ -150,13 +146,13 @@ export class LocalLogs {
 
   /** Once this broker has left the ISR and ELR, it may recreate a missing log. A corrupt log stays offline for the operator. */
   allowRecreateIfMissing(key: PartitionKey, { image }: LocalPartitionAssignment): void {
-    if (!this.#partitionsOnDisk.has(key) && !isInIsrOrElr(image, this.#options.nodeId))
+    if (!this.#partitionsOnDisk.has(key) && !isInIsrOrElr(image, this.#context.nodeId))
       this.#offlinePartitions.delete(key)
   }
 
   /** Opens or creates a log. Resolves to a partition without a role, or to null if the log is corrupt and now offline. */
   async open(key: PartitionKey, { topic, image }: LocalPartitionAssignment): Promise<Partition | null> {
-    const { directory, environment, onCorruption, pointGuard } = this.#options
+    const { directory, environment, pointGuard } = this.#context
     const target = partitionOfKey(key)
     let partition: Partition | null = null
     if (this.#unsortedLogs.delete(key)) this.#finishSorting()
@@ -177,7 +173,7 @@ export class LocalLogs {
               this.#unhealthyPartitions.add(partition)
               partition.corruptionChanged()
             }
-            onCorruption()
+            this.#onCorruption()
           },
         },
       })
@@ -188,11 +184,11 @@ export class LocalLogs {
       // On a standby, a log that ends before the point has lost records of that point, so the guard removes the point.
       if (log.logEndOffset < pointGuard.limitsOf(key).endOffset)
         await pointGuard.beforeDiscard(key, log.logEndOffset, 'a log has lost records')
-      this.#options.conflicts.onLogOpened(key, image)
+      this.#context.conflicts.onLogOpened(key, image)
       const stored = Math.min(directory.highWatermark(target) ?? 0, log.logEndOffset)
       // Only committed records are deleted, so the log start offset is a lower bound if the checkpointed high watermark is stale.
       const highWatermark = Math.max(stored, log.localLogStartOffset, pointGuard.committedEndOf(key))
-      partition = new Partition(log, highWatermark, this.#options)
+      partition = new Partition(this.#context, log, highWatermark)
       if (log.health.mayHaveLostLastRecords || log.health.corruptRanges.length > 0)
         this.#unhealthyPartitions.add(partition)
       return partition
@@ -216,11 +212,11 @@ export class LocalLogs {
 
   /** `topic` is null if the topic was deleted; otherwise the partition was reassigned to other brokers. */
   async delete(key: PartitionKey, topic: TopicImage | null): Promise<void> {
-    const { directory, environment, conflicts } = this.#options
+    const { directory, environment, conflicts } = this.#context
     const target = partitionOfKey(key)
     const delayMs = topic === null ? undefined : topicConfigOf(topic.configs).fileDeleteDelayMs
     if (topic !== null)
-      await this.#options.pointGuard.beforeDiscard(key, 0, 'this node is no longer a standby')
+      await this.#context.pointGuard.beforeDiscard(key, 0, 'this node is no longer a standby')
     if (this.#unsortedLogs.has(key)) return await this.#setAside(key)
     const { savedTails } = directory.topicDirectories
     // Set if this replica has refused a leader that lacked committed records, or failed to save such records before a truncation.
@@ -240,7 +236,7 @@ export class LocalLogs {
   }
 
   async #setAside(key: PartitionKey): Promise<void> {
-    const { directory, environment } = this.#options
+    const { directory, environment } = this.#context
     const target = partitionOfKey(key)
     const path = await directory.setPartitionAside(target)
     this.#partitionsOnDisk.delete(key)
@@ -256,7 +252,7 @@ export class LocalLogs {
    * logs again, which at worst keeps a log that could have been deleted.
    */
   #finishSorting(): void {
-    const { directory, environment } = this.#options
+    const { directory, environment } = this.#context
     if (this.#unsortedLogs.size > 0) return
     const sortedAtMs = Math.floor(environment.clock.wallMs())
     directory.setRecovery({ ...directory.recovery!, stage: 'done', sortedAtMs }).catch((error: unknown) => {
@@ -277,10 +273,7 @@ export class LocalLogs {
  * error texts. Only compaction removes those of an erased key, so it must begin as early as an erasure does. The getters follow a change of
  * the broker's setting.
  */
-function withErasureLag(
-  configured: LogSettings,
-  cleaner: Pick<CleanerSettings, 'eraseMaxLagMs'>,
-): LogSettings {
+function withErasureLag(configured: LogSettings, cleaner: CleanerSettings): LogSettings {
   return {
     ...configured,
     get maxCompactionLagMs(): number {

@@ -16,7 +16,7 @@ import {
   partitionOfKey,
 } from '../../model/ids.ts'
 import type { LogConflict } from '../../model/log-conflict.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { BrokerContext } from '../cluster/broker-context.ts'
 
 /** A follower's refusal to discard its committed records from `offset` to `highWatermark`. */
 export interface RefusedTruncation {
@@ -26,16 +26,8 @@ export interface RefusedTruncation {
   readonly highWatermark: Offset
 }
 
-export interface LogConflictsOptions {
-  readonly nodeId: NodeId
-  readonly environment: Pick<BrokerEnvironment, 'log'>
-  /** Whether this broker's logs may be old copies. After an unclean stop, a restored snapshot of the disk looks like a crash. */
-  readonly mayBeRolledBack: boolean
-  readonly onConflict: () => void
-}
-
 export class LogConflicts {
-  readonly #options: LogConflictsOptions
+  readonly #context: BrokerContext
   /** The truncations that this broker's followers have refused. Each entry lasts until the partition has its next leader. */
   readonly #refusals = new Map<PartitionKey, RefusedTruncation>()
   /** The conflicts that heartbeats report. Each entry lasts until its leader epoch ends. */
@@ -43,8 +35,8 @@ export class LogConflicts {
   /** The unconfirmed logs: those that may be old copies, and have shared no ISR with another replica since an unclean start. */
   readonly #unconfirmed = new Map<PartitionKey, { readonly log: UnconfirmedLog; image: PartitionImage }>()
 
-  constructor(options: LogConflictsOptions) {
-    this.#options = options
+  constructor(context: BrokerContext) {
+    this.#context = context
   }
 
   get refusals(): ReadonlyMap<PartitionKey, RefusedTruncation> {
@@ -61,7 +53,7 @@ export class LogConflicts {
 
   /** A log counts as unconfirmed only if this broker is an eligible leader replica (ELR), since it could then be elected as it is. */
   onLogOpened(key: PartitionKey, image: PartitionImage): void {
-    if (this.#options.mayBeRolledBack && image.elr.includes(this.#options.nodeId))
+    if (this.#context.previousRun.mayBeRolledBack && image.elr.includes(this.#context.nodeId))
       this.#unconfirmed.set(key, { log: new UnconfirmedLog(), image })
   }
 
@@ -73,7 +65,7 @@ export class LogConflicts {
     const unconfirmed = this.#unconfirmed.get(key)
     if (unconfirmed === undefined) return
     unconfirmed.image = image
-    if (isr.length > 1 && isr.includes(this.#options.nodeId)) this.#unconfirmed.delete(key)
+    if (isr.length > 1 && isr.includes(this.#context.nodeId)) this.#unconfirmed.delete(key)
   }
 
   onLogDeleted(key: PartitionKey): void {
@@ -83,7 +75,7 @@ export class LogConflicts {
   }
 
   onTruncationRefused(key: PartitionKey, refusal: RefusedTruncation): void {
-    const { environment, nodeId } = this.#options
+    const { environment, nodeId } = this.#context
     if (this.#refusals.get(key)?.leaderEpoch === refusal.leaderEpoch) return
     this.#refusals.set(key, refusal)
     const advice = 'the leader lacks committed records, which this replica keeps; see vltava cluster health'
@@ -114,6 +106,6 @@ export class LogConflicts {
   #report(key: PartitionKey, leaderEpoch: LeaderEpoch, replicaId: NodeId): void {
     const isNew = !this.#reports.has(key)
     this.#reports.set(key, { ...partitionOfKey(key), leaderEpoch, replicaId })
-    if (isNew) this.#options.onConflict()
+    if (isNew) this.#context.heartbeatNow()
   }
 }

@@ -16,12 +16,10 @@ import {
   partitionOf,
 } from '../../core/metadata/cluster-image.ts'
 import type { TruncationReport } from '../../core/metadata/decisions/decide-heartbeat.ts'
-import { minIsrOf } from '../../core/metadata/eligible-replicas.ts'
 import { type ImageDelta, imageDeltaForBroker } from '../../core/metadata/image-delta.ts'
 import { isOperatorFixable } from '../../io/storage/files/file-system.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
-  type BrokerEpoch,
   type MetadataOffset,
   type PartitionIndex,
   type PartitionKey,
@@ -32,12 +30,12 @@ import {
   type TopicPartition,
 } from '../../model/ids.ts'
 import type { RemoteLog } from '../../model/object-storage/remote-log.ts'
-import { isWrittenOnlyByBrokers, TIMERS_TOPIC } from '../../model/topic-name.ts'
+import type { BrokerContext } from '../cluster/broker-context.ts'
 import type { PartitionHistory } from '../object-storage/reads/partition-history.ts'
 import { ImagePublisher } from './image-publisher.ts'
-import { LocalLogs, type LocalLogsOptions, type LocalPartitionAssignment } from './local-logs.ts'
+import { LocalLogs, type LocalPartitionAssignment } from './local-logs.ts'
 import type { LogConflicts } from './log-conflicts.ts'
-import type { Partition } from './partition.ts'
+import type { Partition, PartitionContext } from './partition.ts'
 import {
   type LogCreationPriority,
   PartitionScheduler,
@@ -45,7 +43,7 @@ import {
   type ReconcileTaskKind,
 } from './partition-scheduler.ts'
 import type { RemoteTargetState } from './remote-replica.ts'
-import type { TopicLimits } from './topic-limits.ts'
+import { topicLimitsOf } from './role-context.ts'
 
 /** The backoff after a failure for lack of disk space, file descriptors or permissions. */
 const RECONCILE_RETRY_MS = 1_000
@@ -54,17 +52,29 @@ const LOGS_PER_PROGRESS_MESSAGE = 1_000
 /** Debounces the notification that partitions became leader or follower after their metadata was published. */
 const LATE_ROLE_CHANGE_DEBOUNCE_MS = 50
 
-export interface PartitionRegistryOptions extends LocalLogsOptions {
-  readonly brokerEpoch: () => BrokerEpoch | null
+/** The context of the components that work with the hosted partitions: request handlers, upkeep and features. */
+export interface HostingContext extends BrokerContext {
+  readonly registry: PartitionRegistry
+  /** Resolves to an applied image with every change that was committed before the call. Rejects without a quorum. */
+  readonly freshImage: () => Promise<ClusterImage>
+  /** Resolves when `image` has reached the offset, or after the timeout. It also waits briefly for the logs of new partitions. */
+  readonly whenApplied: (offset: MetadataOffset, timeoutMs: number) => Promise<void>
+}
+
+/** The registry's calls into the rest of the broker. */
+interface RegistryHooks {
   readonly historyOf: (image: ClusterImage, partition: TopicPartition) => PartitionHistory
   /** Called when an image is published. At that point no hosted partition has a role from a newer image. */
   readonly onImagePublished: (before: ClusterImage, after: ClusterImage) => void
   /** Called when partitions took their roles after their image was published. No role is then from an unpublished image. */
   readonly onRoleChangeAfterPublish: () => void
+  /** Called when corruption in a log was found or repaired. */
+  readonly onCorruption: () => void
 }
 
 export class PartitionRegistry {
-  readonly #options: PartitionRegistryOptions
+  readonly #context: PartitionContext
+  readonly #hooks: RegistryHooks
   readonly #logs: LocalLogs
   readonly #scheduler: PartitionScheduler
   readonly #imagePublisher: ImagePublisher
@@ -92,21 +102,22 @@ export class PartitionRegistry {
   #deferredImage: ClusterImage | null = null
   #stopping: Promise<void> | null = null
 
-  constructor(options: PartitionRegistryOptions) {
-    const { clock } = options.environment
+  constructor(context: PartitionContext, hooks: RegistryHooks) {
+    const { clock } = context.environment
     const onFailure = this.#failProcess
-    this.#options = options
-    this.#logs = new LocalLogs(options)
+    this.#context = context
+    this.#hooks = hooks
+    this.#logs = new LocalLogs(context, hooks.onCorruption)
     this.#scheduler = new PartitionScheduler({
       nextReconcileTask: (key) => this.#nextReconcileTask(key),
       onFailure,
     })
-    this.#imagePublisher = new ImagePublisher({ clock, onPublished: options.onImagePublished, onFailure })
+    this.#imagePublisher = new ImagePublisher(clock, hooks.onImagePublished, onFailure)
     this.#retryTimer = new WakeTimer(clock, () => {
       for (const key of [...this.#failedPartitions]) this.#scheduleReconcile(key).catch(this.#failProcess)
     })
     this.#lateRoleChangeTimer = new WakeTimer(clock, () => {
-      if (this.#imagePublisher.isNewestPublished) options.onRoleChangeAfterPublish()
+      if (this.#imagePublisher.isNewestPublished) hooks.onRoleChangeAfterPublish()
     })
   }
 
@@ -139,7 +150,7 @@ export class PartitionRegistry {
    * may have changed. The list is complete once `areStartupLogsOpen` is true.
    */
   get logsTruncatedByRecovery(): readonly TruncationReport[] {
-    const { nodeId } = this.#options
+    const { nodeId } = this.#context
     const reports: TruncationReport[] = []
     for (const partition of this.#hostedPartitions.values()) {
       const { log } = partition
@@ -153,7 +164,7 @@ export class PartitionRegistry {
   }
 
   get conflicts(): LogConflicts {
-    return this.#options.conflicts
+    return this.#context.conflicts
   }
 
   get pendingLogCount(): number {
@@ -209,7 +220,7 @@ export class PartitionRegistry {
     if (this.#pendingPartitions.size === 0 || !this.#pendingPartitions.has(key) || !this.isAboutToLead(key))
       return null
     this.#scheduler.prioritize(key, priority)
-    const waiters = this.#pendingPartitions.get(key) ?? new ThresholdWaiters(this.#options.environment.clock)
+    const waiters = this.#pendingPartitions.get(key) ?? new ThresholdWaiters(this.#context.environment.clock)
     this.#pendingPartitions.set(key, waiters)
     return waiters.waitUntilReached(1, timeoutMs)
   }
@@ -217,7 +228,7 @@ export class PartitionRegistry {
   /** Lets an admin request wait, up to the timeout, for the log creations and deletions of the published record at `offset`. */
   async whenLogChangesApplied(offset: MetadataOffset, timeoutMs: number): Promise<void> {
     const work = this.#imagePublisher.pendingChangesFor(offset)
-    if (work !== null) await settledWithin(this.#options.environment.clock, [work], timeoutMs)
+    if (work !== null) await settledWithin(this.#context.environment.clock, [work], timeoutMs)
   }
 
   /** Records a committed topic deletion, which permits deleting the topic's files. Call it before `apply`. */
@@ -231,12 +242,12 @@ export class PartitionRegistry {
    */
   apply(image: ClusterImage): void {
     if (this.#stopping !== null) return
-    const brokerEpoch = this.#options.brokerEpoch()
+    const brokerEpoch = this.#context.brokerEpoch()
     this.#deferredImage = brokerEpoch === null || image.metadataOffset < brokerEpoch ? image : null
     if (this.#deferredImage !== null) return
     const before = this.#targetImage
     this.#targetImage = image
-    const delta = imageDeltaForBroker(this.#options.nodeId, before, image)
+    const delta = imageDeltaForBroker(this.#context.nodeId, before, image)
     const removed = this.#markRemovedPartitions(before, delta)
     const changed = this.#markChangedPartitions(before, delta)
     const awaited: Promise<void>[] = []
@@ -287,7 +298,7 @@ export class PartitionRegistry {
     )
     for (const { topicId, partitions } of delta.deletedTopics)
       for (const image of partitions)
-        if (hostsPartition(before, image, this.#options.nodeId))
+        if (hostsPartition(before, image, this.#context.nodeId))
           removed.add(partitionKey(topicId, image.partition))
     // While this broker was down, topics may have been deleted and partitions reassigned. A metadata snapshot may have replaced
     // the records of those changes, so check every log on disk.
@@ -316,7 +327,7 @@ export class PartitionRegistry {
     const changed = new Set<PartitionKey>()
     // Use partition order rather than leaders first, so that all brokers create a partition's replicas at about the same time.
     for (const { topic, after } of [...delta.newOrChangedPartitions, ...delta.reconfiguredLocalPartitions])
-      if (hostsPartition(this.#targetImage, after, this.#options.nodeId))
+      if (hostsPartition(this.#targetImage, after, this.#context.nodeId))
         changed.add(partitionKey(topic.topicId, after.partition))
     // Broker changes affect which replicas may join the ISR, so update every partition whose assigned leader is this broker.
     if (delta.changedBrokerIds.length > 0)
@@ -370,7 +381,7 @@ export class PartitionRegistry {
 
   /** If the work fails for lack of space or file descriptors, only its partition waits and retries. A restart would not help. */
   async #runOrScheduleRetry(key: PartitionKey, work: () => Promise<void>): Promise<boolean> {
-    const { clock, log } = this.#options.environment
+    const { clock, log } = this.#context.environment
     try {
       await work()
       this.#failedPartitions.delete(key)
@@ -379,7 +390,7 @@ export class PartitionRegistry {
       if (!isOperatorFixable(error)) throw error
       if (!this.#failedPartitions.has(key)) {
         const advice =
-          this.#options.environment.explainFileError?.(error) ??
+          this.#context.environment.explainFileError?.(error) ??
           'free space, raise the limit of open files, correct the permissions, or close the program that uses the files; it goes on by itself'
         const event = this.#partitionsToDelete.has(key) ? 'partition-not-deleted' : 'partition-waits-for-disk'
         log.error(event, { key, error, advice })
@@ -398,42 +409,22 @@ export class PartitionRegistry {
       this.#hostedPartitions.set(partition.key, partition)
       this.#hostedKeys.set(partition, partition.key)
       if (partition.log.health.wasTruncatedByRecovery) this.#truncatedLogs.add(key)
-      if (partition.log.health.corruptRanges.length > 0) this.#options.onCorruption()
+      if (partition.log.health.corruptRanges.length > 0) this.#hooks.onCorruption()
     }
     if (!this.#unopenedStartupLogs.delete(key)) return
     const total = this.#logCountAtStartup
     const opened = total - this.#unopenedStartupLogs.size
     if (opened % LOGS_PER_PROGRESS_MESSAGE === 0 || opened === total)
-      this.#options.environment.log.info('logs-opened', { opened, total })
+      this.#context.environment.log.info('logs-opened', { opened, total })
   }
 
   /** Gives an open partition the configs and the role that the target image assigns. */
   async #applyAssignment(partition: Partition, { topic, image }: LocalPartitionAssignment): Promise<void> {
-    const { nodeId, environment } = this.#options
+    const { nodeId, environment } = this.#context
     const { key, log } = partition
     const { brokers, recovery } = this.#targetImage
     const { config, logSettings } = this.#logs.settingsOf(topic)
-    const placement = { partition: log.partition, partitionsCount: topic.partitions.length }
-    // Every append reads these limits. A spread would give each partition's object its own hidden class in V8, and slow that down.
-    const limits: Required<TopicLimits> = {
-      maxMessageBytes: config.maxMessageBytes,
-      flushMessages: config.flushMessages,
-      compressionType: config.compressionType,
-      gzipLevel: config.gzipLevel,
-      zstdLevel: config.zstdLevel,
-      timestampType: config.timestampType,
-      timestampBeforeMaxMs: config.timestampBeforeMaxMs,
-      timestampAfterMaxMs: config.timestampAfterMaxMs,
-      topicName: topic.name,
-      minInsyncReplicas: minIsrOf(topic, image),
-      // The timer topic is compacted, but takes records without a key, because its converter adds one.
-      cleanupCompacts: config.cleanupCompacts && topic.name !== TIMERS_TOPIC,
-      isInternal: isWrittenOnlyByBrokers(topic.name),
-      converter: topic.name === TIMERS_TOPIC ? 'timers' : null,
-      keyPartition: config.hasKeyIndex ? placement : null,
-      keyCheck:
-        topic.keyCheck?.phase === 'enforcing' ? { ...placement, checkId: topic.keyCheck.checkId } : null,
-    }
+    const limits = topicLimitsOf(topic, image, config)
     // Clear the outdated flag before the update, so that metadata that arrives meanwhile sets it again.
     this.#outdatedPartitions.delete(key)
     try {
@@ -445,7 +436,7 @@ export class PartitionRegistry {
       const remote = image.remoteLog && this.#remoteTargetState(partition, image.remoteLog)
       await partition.update({
         image,
-        brokerEpoch: this.#options.brokerEpoch()!,
+        brokerEpoch: this.#context.brokerEpoch()!,
         brokers,
         limits,
         remote,
@@ -464,7 +455,7 @@ export class PartitionRegistry {
   #remoteTargetState(partition: Partition, remoteLog: RemoteLog): RemoteTargetState {
     return {
       remoteLog,
-      history: () => this.#options.historyOf(this.#targetImage, partition),
+      history: () => this.#hooks.historyOf(this.#targetImage, partition),
       onPrepared: () => {
         if (this.#stopping !== null || this.#assignment(partition.key) === null) return
         this.#outdatedPartitions.add(partition.key)
@@ -485,7 +476,7 @@ export class PartitionRegistry {
   }
 
   readonly #failProcess = (error: unknown): void => {
-    this.#options.environment.process.fail('metadata could not be applied to the hosted partitions', error)
+    this.#context.environment.process.fail('metadata could not be applied to the hosted partitions', error)
   }
 
   #clearPendingPartition(key: PartitionKey): void {
@@ -500,13 +491,13 @@ export class PartitionRegistry {
     const image = topic?.partitions[partition]
     return topic !== undefined &&
       image !== undefined &&
-      hostsPartition(this.#targetImage, image, this.#options.nodeId)
+      hostsPartition(this.#targetImage, image, this.#context.nodeId)
       ? { topic, image }
       : null
   }
 
   #isAssignedLeader(key: PartitionKey): boolean {
-    return this.#assignment(key)?.image.leader === this.#options.nodeId
+    return this.#assignment(key)?.image.leader === this.#context.nodeId
   }
 
   /**
@@ -514,12 +505,12 @@ export class PartitionRegistry {
    * when it unfences the broker.
    */
   get #areTruncationsReported(): boolean {
-    const { nodeId, brokerEpoch } = this.#options
+    const { nodeId, brokerEpoch } = this.#context
     return (this.#targetImage.brokers.get(nodeId)?.unfencedEpoch ?? -1) >= brokerEpoch()!
   }
 
   #notHostedError(key: PartitionKey): VltavaError {
-    const { nodeId } = this.#options
+    const { nodeId } = this.#context
     const { topicId, partition } = partitionOfKey(key)
     const definite = (code: 'STORAGE_ERROR' | 'NOT_LEADER_OR_FOLLOWER', detail: string): VltavaError =>
       new VltavaError(code, detail, { definite: true })

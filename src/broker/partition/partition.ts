@@ -6,7 +6,6 @@
 // there counts as *cut off* and refuses clients, unless every replica that could be elected confirms that it knows no other leader
 // (core/replication/leader-lease.ts).
 
-import type { TaskScope } from '../../base/async/task-scope.ts'
 import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
 import type { PartitionImage } from '../../core/metadata/cluster-image.ts'
 import { compactableBelow } from '../../core/replication/deletion-limits.ts'
@@ -24,52 +23,53 @@ import {
   type TopicId,
   type TopicPartition,
 } from '../../model/ids.ts'
-import type { FollowerNotifier } from '../cluster/follower-notifier.ts'
 import type { LeaseKeeper } from '../cluster/lease-keeper.ts'
 import { ParkedFetches } from './delayed-requests.ts'
-import type { FollowerRole } from './follower-role.ts'
-import type { Tickable } from './lag-check.ts'
-import type { LeaderRole } from './leader-role.ts'
-import type { ReadableReplica } from './readable-replica.ts'
+import type { FollowerNotifier } from './follower-checks.ts'
+import { FollowerRole } from './follower-role.ts'
+import { LeaderRole } from './leader-role.ts'
 import { RemoteReplica } from './remote-replica.ts'
-import { type ReadRequest, type ReadResult, readReplica, replicaBounds } from './replica-read.ts'
 import {
-  createFollowerRole,
-  createLeaderRole,
-  type PartitionTargetState,
-  type RoleServices,
-  servesConsumers,
-} from './role-factory.ts'
+  type ReadableReplica,
+  type ReadRequest,
+  type ReadResult,
+  readReplica,
+  replicaBounds,
+} from './replica-read.ts'
+import type { PartitionTargetState, RoleContext, RoleHost } from './role-context.ts'
 
-/** The fetchers through which this broker's followers copy from their leaders. */
-export interface LeaderFetchers {
-  follow(partition: Partition, role: FollowerRole): void
-  unfollow(partition: Partition): void
+/** The loop through which a follower copies from its leader. */
+export interface LeaderFetcher {
   /** Reports an fsync to the leader, even while the fetch is parked. */
-  reportFlush(partition: Partition, flushedOffset: Offset): void
+  reportFlush(key: PartitionKey, flushedOffset: Offset): void
   /** Makes the next fetch report this replica's current flushed offset, its log start offset and whether its log is corrupt. */
   markChanged(partition: Partition): void
 }
 
-export interface PartitionServices extends RoleServices {
-  readonly followerNotifier: Pick<FollowerNotifier, 'notify'>
-  readonly fetchers: LeaderFetchers
-  readonly lease: Pick<LeaseKeeper, 'hasExpired' | 'possibleLeaders'>
-  readonly keyIndexes: Pick<KeyIndexes, 'open' | 'close'>
-  readonly tasks: TaskScope
+export interface PartitionContext extends RoleContext {
+  readonly lease: LeaseKeeper
+  readonly keyIndexes: KeyIndexes
+  readonly followerNotifier: FollowerNotifier
+  /** Implemented by ReplicaFetchers. */
+  readonly fetchers: {
+    follow(partition: Partition, role: FollowerRole): LeaderFetcher
+    unfollow(partition: Partition, role: FollowerRole): void
+  }
 }
 
-export class Partition implements TopicPartition, Tickable {
+export class Partition implements TopicPartition, RoleHost {
   readonly key: PartitionKey
   readonly log: PartitionLog
-  readonly #services: PartitionServices
+  readonly #context: PartitionContext
   /** Consumer fetches that wait for the high watermark to advance. */
-  readonly highWatermarkWaiters = new ParkedFetches(() => this.#services.lagCheck.tickUntilIdle(this))
+  readonly highWatermarkWaiters = new ParkedFetches(() => this.#context.lagCheck.tickUntilIdle(this))
   /** Follower fetches that wait for new records. */
   readonly logEndWaiters = new ParkedFetches()
   /** Null unless the topic has `key.index`. */
   keyIndex: KeyIndex | null = null
   #role: LeaderRole | FollowerRole | null = null
+  /** null unless the role is that of a follower. */
+  #fetcher: LeaderFetcher | null = null
   /** The high watermark between two roles. While there is a role, the role has the current value. */
   #highWatermark: Offset
   /** The leader epoch of the last applied metadata; -1 before the first. */
@@ -81,11 +81,11 @@ export class Partition implements TopicPartition, Tickable {
   #hasSteppedAside = false
 
   /** `highWatermark` is the last checkpointed value, clamped between the log start and log end offsets. */
-  constructor(log: PartitionLog, highWatermark: Offset, services: PartitionServices) {
+  constructor(context: PartitionContext, log: PartitionLog, highWatermark: Offset) {
     this.key = partitionKey(log.topicId, log.partition)
     this.log = log
     this.#highWatermark = highWatermark
-    this.#services = services
+    this.#context = context
   }
 
   get topicId(): TopicId {
@@ -102,7 +102,7 @@ export class Partition implements TopicPartition, Tickable {
 
   /** Whether the leader may have been replaced without this broker's knowledge. The replica then serves no client. */
   get isCutOff(): boolean {
-    return this.#role !== null && this.#services.lease.hasExpired(this)
+    return this.#role !== null && this.#context.lease.hasExpired(this)
   }
 
   /** Whether the periodic check has confirmed `isCutOff`, which alone can be true for a moment after a stall of the process. */
@@ -140,12 +140,12 @@ export class Partition implements TopicPartition, Tickable {
 
   /** The high watermark, but on a standby no further than its point, whose records compaction must keep. */
   get compactableBelow(): Offset {
-    return compactableBelow(this.highWatermark, this.#services.pointGuard.limitsOf(this.key))
+    return compactableBelow(this.highWatermark, this.#context.pointGuard.limitsOf(this.key))
   }
 
   /** Lets a standby delete the records that it kept only for its previous consistent point. */
   pointMoved(): void {
-    if (this.follower?.logChanges.hasDeletedRecords) this.#services.fetchers.markChanged(this)
+    if (this.follower?.logChanges.hasDeletedRecords) this.#fetcher?.markChanged(this)
   }
 
   /** Whether the partition has followed the metadata into a leader epoch without a leader, so that its log no longer grows. */
@@ -189,8 +189,8 @@ export class Partition implements TopicPartition, Tickable {
     throw new VltavaError(
       'NOT_LEADER_OR_FOLLOWER',
       this.#remote?.isPreparing === true
-        ? `Broker ${this.#services.nodeId} is loading this partition from the object store; try again.`
-        : `Broker ${this.#services.nodeId} does not lead this partition.`,
+        ? `Broker ${this.#context.nodeId} is loading this partition from the object store; try again.`
+        : `Broker ${this.#context.nodeId} does not lead this partition.`,
       { definite: true },
     )
   }
@@ -201,7 +201,7 @@ export class Partition implements TopicPartition, Tickable {
    */
   whenEpochKnown(leaderEpoch: LeaderEpoch, timeoutMs: number): Promise<void> | null {
     if (leaderEpoch <= this.#leaderEpoch || this.#isClosed) return null
-    this.#epochWaiters ??= new ThresholdWaiters(this.#services.environment.clock, this.#leaderEpoch)
+    this.#epochWaiters ??= new ThresholdWaiters(this.#context.environment.clock, this.#leaderEpoch)
     return this.#epochWaiters.waitUntilReached(leaderEpoch, timeoutMs)
   }
 
@@ -224,7 +224,7 @@ export class Partition implements TopicPartition, Tickable {
   }
 
   get #cutOffDetail(): string {
-    const { nodeId, lease } = this.#services
+    const { nodeId, lease } = this.#context
     const others = lease.possibleLeaders(this).map((id) => `broker ${id}`)
     return `Broker ${nodeId} reaches no active controller, and ${others.join(' or ')} may lead the partition by now. If this lasts, check "vltava cluster health".`
   }
@@ -240,14 +240,14 @@ export class Partition implements TopicPartition, Tickable {
     if (this.#role?.kind === 'leader') this.#role.flushed(flushedOffset)
     else if (this.#role?.kind === 'follower') {
       const countedOffset = this.#role.flushed(flushedOffset)
-      if (countedOffset !== null) this.#services.fetchers.reportFlush(this, countedOffset)
-      else this.#services.fetchers.markChanged(this)
+      if (countedOffset !== null) this.#fetcher?.reportFlush(this.key, countedOffset)
+      else this.#fetcher?.markChanged(this)
     }
   }
 
   logStartMoved(startOffset: Offset): void {
     this.leader?.logStartMoved(startOffset)
-    this.#services.fetchers.markChanged(this)
+    this.#fetcher?.markChanged(this)
     // Wake parked follower fetches, so that they learn the new log start offset.
     this.logEndWaiters.wakeAll()
     this.highWatermarkWaiters.logStartMoved()
@@ -258,22 +258,22 @@ export class Partition implements TopicPartition, Tickable {
   /** Call after a restore has put records from the object store in front of the local log. */
   historyPrepended(): void {
     this.follower?.stateMachine.logStartLowered(this.log.localLogStartOffset)
-    this.#services.fetchers.markChanged(this)
+    this.#fetcher?.markChanged(this)
   }
 
   corruptionChanged(): void {
     // A repair can release the last stable offset.
     this.highWatermarkWaiters.wakeAll()
-    this.#services.fetchers.markChanged(this)
+    this.#fetcher?.markChanged(this)
   }
 
   /** Switches to the role that the metadata assigns. Calls must not overlap; the registry awaits each. */
   async update(target: PartitionTargetState): Promise<void> {
     if (this.#isClosed) return
     const { image } = target
-    this.#services.conflicts.onImage(this.key, image)
+    this.#context.conflicts.onImage(this.key, image)
     if (target.limits.keyPartition && this.keyIndex === null) {
-      this.keyIndex = this.#services.keyIndexes.open(this.log, () => this.highWatermark)
+      this.keyIndex = this.#context.keyIndexes.open(this.log, () => this.highWatermark)
       // Only a topic with a key index takes erasures, and a leader is the first replica to get one.
       if (this.leader !== null) this.keyIndex.assumeNoErasures()
     }
@@ -285,11 +285,11 @@ export class Partition implements TopicPartition, Tickable {
     }
     await this.#endRole()
     this.#applyRemoteLog(target)
-    if (image.leader === this.#services.nodeId) await this.#becomeLeader(target)
+    if (image.leader === this.#context.nodeId) await this.#becomeLeader(target)
     else if (image.leader !== null) this.#becomeFollower(target)
     this.#leaderEpoch = image.leaderEpoch
     this.#epochWaiters?.advanceTo(image.leaderEpoch)
-    this.#services.lagCheck.tickUntilIdle(this)
+    this.#context.lagCheck.tickUntilIdle(this)
     this.#logRole(image)
     this.#alignWithObjects()
   }
@@ -299,7 +299,7 @@ export class Partition implements TopicPartition, Tickable {
   }
 
   tick(): void {
-    this.leader?.stateMachine.lagTimeMaxChanged(this.#services.settings.replicaLagTimeMaxMs)
+    this.leader?.stateMachine.lagTimeMaxChanged(this.#context.settings.replicaLagTimeMaxMs)
     this.#role?.tick()
     this.#notifyMissingFollowers()
   }
@@ -311,7 +311,7 @@ export class Partition implements TopicPartition, Tickable {
     try {
       await this.#endRole()
     } finally {
-      if (this.keyIndex !== null) await this.#services.keyIndexes.close(this.keyIndex)
+      if (this.keyIndex !== null) await this.#context.keyIndexes.close(this.keyIndex)
     }
   }
 
@@ -323,20 +323,20 @@ export class Partition implements TopicPartition, Tickable {
     const { stateMachine, leaderEpoch } = role
     for (const followerId of stateMachine.replicasBlockingCommit)
       if (stateMachine.followerLogStartOffset(followerId) === UNKNOWN)
-        this.#services.followerNotifier.notify(followerId, { topicId, partition, leaderEpoch })
+        this.#context.followerNotifier.notify(followerId, { topicId, partition, leaderEpoch })
   }
 
   /** A replica that `isPreparing` has been elected, but has no role until it has loaded its log from the object store. */
   #isRoleUnchanged(image: PartitionImage): boolean {
     const role = this.#role
     if (this.#remote?.isPreparing === true)
-      return image.leader === this.#services.nodeId && image.leaderEpoch === this.#leaderEpoch
+      return image.leader === this.#context.nodeId && image.leaderEpoch === this.#leaderEpoch
     if (role === null || role.leaderEpoch !== image.leaderEpoch) return false
-    return role.kind === 'leader' ? image.leader === this.#services.nodeId : image.leader === role.leaderId
+    return role.kind === 'leader' ? image.leader === this.#context.nodeId : image.leader === role.leaderId
   }
 
   #updateCurrentRole(target: PartitionTargetState): void {
-    this.follower?.replica.setServesConsumers(servesConsumers(target, this.#services.nodeId))
+    this.follower?.replica.update(target)
     const role = this.leader
     if (role === null) return
     const { leaderEpoch, partitionEpoch, isr, synced, observers } = target.image
@@ -351,8 +351,8 @@ export class Partition implements TopicPartition, Tickable {
     const { log } = this
     const startBefore = log.logStartOffset
     // An upload or a deletion can close the gap.
-    if (this.hasGap) this.#services.fetchers.markChanged(this)
-    this.#remote ??= new RemoteReplica(this, remote, this.#services)
+    if (this.hasGap) this.#fetcher?.markChanged(this)
+    this.#remote ??= new RemoteReplica(this.#context, this, remote)
     this.#remote.update(remote)
     if (log.logStartOffset > startBefore) this.logStartMoved(log.logStartOffset)
   }
@@ -369,7 +369,7 @@ export class Partition implements TopicPartition, Tickable {
     this.#highWatermark = Math.min(this.#highWatermark, log.logEndOffset)
     if (!(await remote.prepareToLead())) return false
     this.#highWatermark = Math.max(this.#highWatermark, log.remoteRange?.endOffset ?? 0)
-    await this.#services.directory.lowerHighWatermark(this.key, log.logEndOffset)
+    await this.#context.directory.lowerHighWatermark(this.key, log.logEndOffset)
     return true
   }
 
@@ -391,7 +391,8 @@ export class Partition implements TopicPartition, Tickable {
         ),
       )
     } else {
-      this.#services.fetchers.unfollow(this)
+      this.#fetcher = null
+      this.#context.fetchers.unfollow(this, role)
     }
     this.highWatermarkWaiters.wakeAll()
     this.logEndWaiters.wakeAll()
@@ -411,17 +412,17 @@ export class Partition implements TopicPartition, Tickable {
     // Start the leader epoch before serving, so that followers can find where their logs diverge (REP-08).
     await log.beginEpoch(image.leaderEpoch)
     if (this.#isClosed) return
-    this.#role = createLeaderRole(this, this.#highWatermark, target, this.#services)
+    this.#role = new LeaderRole(this.#context, this, this.#highWatermark, target)
   }
 
   #becomeFollower(target: PartitionTargetState): void {
-    const role = createFollowerRole(this, this.#highWatermark, target, this.#services)
+    const role = new FollowerRole(this.#context, this, this.#highWatermark, target)
     this.#role = role
-    this.#services.fetchers.follow(this, role)
+    this.#fetcher = this.#context.fetchers.follow(this, role)
   }
 
   #logRole(image: PartitionImage): void {
-    this.#services.environment.log.info('partition-role', {
+    this.#context.environment.log.info('partition-role', {
       topicId: this.topicId,
       partition: this.partition,
       role: this.#role?.kind ?? (this.#remote?.isPreparing === true ? 'loading' : 'offline'),

@@ -10,8 +10,7 @@ import { HEADER_MAX_BYTES } from '../../model/limits.ts'
 import type { PermitGrant } from '../../model/queues/permits.ts'
 import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
 import { GROUP_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
-import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
-import type { PeerRequestOptions, Peers } from '../cluster/peers.ts'
+import { PeerRequestBatcher, type PeerRequestOptions, type Peers } from '../cluster/peers.ts'
 
 /** Added to the coordinator's own timeout, so that its error, which names the cause, arrives first. */
 const TIMEOUT_MARGIN_MS = 1_000

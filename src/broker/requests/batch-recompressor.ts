@@ -11,7 +11,7 @@ import { COMPRESSED_BATCHES_MAX, RECOMPRESSION_GROWTH_MAX_BYTES } from '../../mo
 import type { TopicCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
-import type { TopicLimits } from '../partition/topic-limits.ts'
+import type { TopicLimits } from '../partition/role-context.ts'
 
 /**
  * Batches up to this size are compressed on the main thread. That takes a few milliseconds at any level of gzip and zstd, and usually less

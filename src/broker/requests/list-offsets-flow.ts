@@ -14,17 +14,18 @@ import { toPartitionError } from '../common/partition-error.ts'
 import { ErasureLookup } from '../key-filter/erasure-lookup.ts'
 import { unerased } from '../key-filter/unerased-log.ts'
 import { toConsumerError } from '../object-storage/reads/read-errors.ts'
-import { HIDDEN_READ_MAX_BYTES, HIDDEN_SCAN_MAX_BYTES, ScanQueue } from '../partition/hidden-offsets.ts'
-import type { LeaderRole } from '../partition/leader-role.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import {
   estimatedEnd,
+  HIDDEN_READ_MAX_BYTES,
+  HIDDEN_SCAN_MAX_BYTES,
   mayHaveGapsFrom,
+  ScanQueue,
   type Walk,
   type Walked,
   walkRecords,
-} from '../partition/record-walk.ts'
-import { recoveredEndOffset } from '../partition/recovered-end.ts'
+} from '../partition/hidden-offsets.ts'
+import { type LeaderRole, recoveredEndOffset } from '../partition/leader-role.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import {
   blockingTransaction,
   type ConsumerBound,

@@ -7,7 +7,7 @@ import { joinPath } from '../../io/storage/files/file-system.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import { metadataOffsetSchema } from '../../model/id-schemas.ts'
 import { partitionPointsSchema, type StandbyPoint } from '../../model/standby/standby-point.ts'
-import type { StoredPoint } from '../partition/point-guard.ts'
+import type { StoredPoint } from '../common/point-guard.ts'
 
 const NAME = 'standby-point'
 

@@ -22,10 +22,10 @@ import { newBackupToken } from '../../model/object-storage/backup-state.ts'
 import type { PartitionPoint, StandbyCut } from '../../model/standby/standby-point.ts'
 import { STANDBY_OBSTACLE_MAX_CHARACTERS, type StandbyReport } from '../../model/standby/standby-status.ts'
 import { NO_RESPONSE_ERRORS } from '../cluster/peer-prober.ts'
+import type { NextPoint, PointGuard } from '../common/point-guard.ts'
 import { PEER_TIMEOUT } from '../cut/partition-cut.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { NextPoint, PointGuard } from '../partition/point-guard.ts'
 
 const CHECK_INTERVAL_MS = 50
 /** After this long a wait counts as an obstacle, and is checked less often. */

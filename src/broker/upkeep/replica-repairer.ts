@@ -15,10 +15,10 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset } from '../../model/ids.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { BrokerEnvironment, BrokerIdentity } from '../common/broker-environment.ts'
+import type { PointGuard } from '../common/point-guard.ts'
 import type { RemoteReads } from '../object-storage/reads/remote-reads.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import type { PointGuard } from '../partition/point-guard.ts'
 
 const REQUEST_TIMEOUT_MS = 5_000
 const READ_MAX_BYTES = 1024 * 1024

@@ -3,7 +3,8 @@ import { expect, it } from 'vitest'
 import { TaskScope } from '../../../src/base/async/task-scope.ts'
 import { BrokerLifecycle } from '../../../src/broker/cluster/broker-lifecycle.ts'
 import { ControllerChannel } from '../../../src/broker/cluster/controller-channel.ts'
-import type { BrokerEnvironment, BrokerSettings } from '../../../src/broker/common/broker-environment.ts'
+import { PeerProber } from '../../../src/broker/cluster/peer-prober.ts'
+import type { BrokerSettings } from '../../../src/broker/common/broker-environment.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../../src/core/metadata/cluster-image.ts'
 import type { AnyApi, RequestOf } from '../../../src/formats/protocol/api.ts'
 import { brokerHeartbeat, registerBroker } from '../../../src/formats/protocol/broker-lifecycle.ts'
@@ -16,6 +17,7 @@ import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { MemoryProcess } from '../../../src/testing/process/memory-process.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 import { directory, incarnation } from '../../core/metadata/cluster-fixture.ts'
+import { testContext } from '../test-context.ts'
 
 /** Three controllers, of which one is active. The silent ones keep their connections. */
 class Controllers {
@@ -64,27 +66,22 @@ function lifecycleAt(
   { log, tasks }: { readonly log: RecordingLog; readonly tasks: TaskScope },
 ): BrokerLifecycle {
   const { clock } = controllers
-  const environment = { clock, log, process: new MemoryProcess() } as unknown as BrokerEnvironment
   const unset = { topicReplicationFactor: 0 }
   const settings: Partial<BrokerSettings> = {
     ...({ groups: unset, transactions: unset, timers: unset } as Partial<BrokerSettings>),
+    roundTripTimeoutMs: 1_000,
     heartbeatIntervalMs: 500,
     heartbeatTimeoutMs: 2_000,
     controllerRequestTimeoutMs: 2_000,
     controlledShutdownTimeoutMs: 5_000,
     topicDefaults: [] as BrokerSettings['topicDefaults'],
   }
-  return new BrokerLifecycle({
-    environment,
-    settings: settings as BrokerSettings,
+  const context = testContext({
+    environment: { clock, log },
+    settings,
     identity: { nodeId: 4, incarnationId: incarnation(4), url: 'ws://broker-4:1', rack: null },
-    controllerChannel: new ControllerChannel({
-      roundTripTimeoutMs: 1_000,
-      environment,
-      connectPeer: (nodeId) => controllers.connect(nodeId),
-      connectVia: () => Promise.reject(new VltavaError('CONNECTION_FAILED')),
-      knownControllers: () => [1, 2, 3].map((nodeId) => ({ nodeId, url: null, isVoter: true })),
-    }),
+    connectPeer: (nodeId: number) => controllers.connect(nodeId),
+    connectVia: () => Promise.reject(new VltavaError('CONNECTION_FAILED')),
     tasks,
     previousRun: {
       directoryId: directory(4),
@@ -93,7 +90,14 @@ function lifecycleAt(
       mayBeRolledBack: false,
     },
     directory: { setBrokerEpoch: () => Promise.resolve(), readOnlyReason: null, diskReport: undefined },
-    image: () => controllers.image,
+    newestImage: () => controllers.image,
+    vitals: { report: { sidelined: null, wasPaused: false, isStarved: false } },
+  })
+  const controllerChannel = new ControllerChannel(context, () =>
+    [1, 2, 3].map((nodeId) => ({ nodeId, url: null, isVoter: true })),
+  )
+  return new BrokerLifecycle({ ...context, controllerChannel }, new PeerProber(context), {
+    standbyReport: () => undefined,
     registry: () => ({
       areStartupLogsOpen: true,
       appliedOffset: 1,
@@ -103,8 +107,6 @@ function lifecycleAt(
       logsTruncatedByRecovery: [],
       applyDeferredImage: () => {},
     }),
-    prober: { unreachablePeers: new Set(), start: () => {} },
-    vitals: { report: { sidelined: null, wasPaused: false, isStarved: false } },
   })
 }
 

@@ -1,11 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { ControllerChannel, knownControllers } from '../../../src/broker/cluster/controller-channel.ts'
-import type { BrokerEnvironment } from '../../../src/broker/common/broker-environment.ts'
 import { EMPTY_IMAGE } from '../../../src/core/metadata/cluster-image.ts'
 import { describeQuorum } from '../../../src/formats/protocol/quorum-admin.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { id128, registered } from '../../core/metadata/cluster-fixture.ts'
+import { testContext } from '../test-context.ts'
 
 const voter = (nodeId: number, url: string | null = null) => ({
   nodeId,
@@ -35,14 +34,13 @@ describe('whom a broker asks for the active controller', () => {
   })
 
   it('no controller leads -> the voters must run, not all nodes that were asked', async () => {
-    const clock = new ManualClock()
-    const link = new ControllerChannel({
-      roundTripTimeoutMs: 1_000,
-      environment: { clock } as unknown as BrokerEnvironment,
+    const context = testContext({
+      settings: { roundTripTimeoutMs: 1_000 },
       connectPeer: () => Promise.reject(new VltavaError('CONNECTION_FAILED')),
-      connectVia: () => Promise.reject(new VltavaError('CONNECTION_FAILED')),
-      knownControllers: () => knownControllers(listed, { ...EMPTY_IMAGE, voters: [voter(2), voter(3)] }),
     })
+    const link = new ControllerChannel(context, () =>
+      knownControllers(listed, { ...EMPTY_IMAGE, voters: [voter(2), voter(3)] }),
+    )
     const text = 'No active controller was found within 0 ms (voters 2, 3); a majority of them must run.'
     await expect(link.request(describeQuorum, { timeoutMs: 0 }, { timeoutMs: 0 })).rejects.toMatchObject({
       code: 'REQUEST_TIMED_OUT',

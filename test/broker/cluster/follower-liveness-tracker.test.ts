@@ -1,21 +1,16 @@
 import { describe, expect, it } from 'vitest'
-import { FollowerLivenessTracker } from '../../../src/broker/cluster/follower-liveness-tracker.ts'
+import type { PeerProber } from '../../../src/broker/cluster/peer-prober.ts'
+import { FollowerLivenessTracker } from '../../../src/broker/partition/follower-checks.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
+import { testContext } from '../test-context.ts'
 
 function contactsWith(fetchWaitMaxMs = 500) {
   const clock = new ManualClock()
   let silences = 0
   let sidelinings = 0
-  const contacts = new FollowerLivenessTracker({
-    clock,
-    fetchWaitMaxMs: () => fetchWaitMaxMs,
-    onFollowerSilent: () => {
-      silences++
-    },
-    onFollowerSidelined: () => {
-      sidelinings++
-    },
-  })
+  const context = testContext({ environment: { clock }, settings: { replicaFetchWaitMaxMs: fetchWaitMaxMs } })
+  const prober = { start: () => void silences++ } as PeerProber
+  const contacts = new FollowerLivenessTracker(context, prober, () => sidelinings++)
   /** Time passes, and is looked at each half second. */
   const pass = (ms: number): void => {
     for (let passedMs = 0; passedMs < ms; passedMs += 500) {

@@ -1,10 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { TaskScope } from '../../../src/base/async/task-scope.ts'
 import { concatBytes } from '../../../src/base/bytes.ts'
-import { silentLog } from '../../../src/base/log.ts'
-import type { ControllerChannel } from '../../../src/broker/cluster/controller-channel.ts'
+import { LeaseKeeper } from '../../../src/broker/cluster/lease-keeper.ts'
 import { type ImageChange, MetadataFollower } from '../../../src/broker/cluster/metadata-follower.ts'
-import type { BrokerEnvironment } from '../../../src/broker/common/broker-environment.ts'
 import { encodeSnapshot } from '../../../src/controller/metadata-snapshots.ts'
 import type { ClusterImage } from '../../../src/core/metadata/cluster-image.ts'
 import { metadataBatchSchema } from '../../../src/core/metadata/metadata-records.ts'
@@ -16,6 +14,7 @@ import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { MemoryProcess } from '../../../src/testing/process/memory-process.ts'
 import { id128 } from '../../core/metadata/cluster-fixture.ts'
 import { obey, startingImage } from '../../core/metadata/random-cluster.ts'
+import { testContext } from '../test-context.ts'
 
 const cpu = createNodeCpu(null)
 const TERM = 3
@@ -56,16 +55,10 @@ async function follow(
   tasks.sleep = async () => {
     if (++pauses > 5) tasks.cancel()
   }
-  const follower = new MetadataFollower({
-    nodeId: 1,
-    checkpoint: { position: null, update: () => {} },
-    tasks,
-    environment: { clock: new ManualClock(), cpu, log: silentLog, process } as unknown as BrokerEnvironment,
-    controllerChannel: link as unknown as ControllerChannel,
-    onImage: (change) => {
-      changes.push(change)
-      if (change.after.metadataOffset > image.metadataOffset) tasks.cancel()
-    },
+  const context = testContext({ environment: { process }, tasks, controllerChannel: link })
+  const follower = new MetadataFollower(context, new LeaseKeeper(context, () => undefined), (change) => {
+    changes.push(change)
+    if (change.after.metadataOffset > image.metadataOffset) tasks.cancel()
   })
   follower.start()
   await stopped

@@ -1,15 +1,16 @@
 import { setImmediate } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { TaskScope } from '../../../src/base/async/task-scope.ts'
 import { PeerProber } from '../../../src/broker/cluster/peer-prober.ts'
 import { Peers } from '../../../src/broker/cluster/peers.ts'
+import type { ConnectPeer } from '../../../src/broker/common/broker-environment.ts'
 import { EMPTY_IMAGE } from '../../../src/core/metadata/cluster-image.ts'
 import type { Connection } from '../../../src/io/net/connection.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
-import { MemoryProcess } from '../../../src/testing/process/memory-process.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
+import { clusterOf } from '../../core/metadata/cluster-fixture.ts'
+import { testContext } from '../test-context.ts'
 
 /** A survey of brokers 2 and 3, which are both dead. */
 function survey() {
@@ -19,19 +20,17 @@ function survey() {
   let peers: readonly NodeId[] = [2, 3]
   let changes = 0
   const answering = { request: () => Promise.resolve({ body: {} }) } as unknown as Connection
-  const asked = new PeerProber({
-    timeoutMs: 1_000,
-    tasks: new TaskScope({ clock, process: new MemoryProcess() }),
-    log,
-    peers: new Peers({
-      clock,
-      newestImage: () => EMPTY_IMAGE,
-      connectPeer: (nodeId) =>
-        dead.has(nodeId) ? Promise.reject(new VltavaError('CONNECTION_FAILED')) : Promise.resolve(answering),
+  const connectPeer: ConnectPeer = (nodeId) =>
+    dead.has(nodeId) ? Promise.reject(new VltavaError('CONNECTION_FAILED')) : Promise.resolve(answering)
+  const asked = new PeerProber(
+    testContext({
+      environment: { clock, log },
+      settings: { roundTripTimeoutMs: 1_000 },
+      peers: new Peers(clock, connectPeer, () => EMPTY_IMAGE),
+      image: () => clusterOf([1, ...peers]),
+      heartbeatNow: () => changes++,
     }),
-    brokerIds: () => peers,
-    onReachabilityChanged: () => changes++,
-  })
+  )
   asked.start()
   return {
     clock,

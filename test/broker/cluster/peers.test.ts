@@ -1,8 +1,7 @@
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
-import { PeerRequestBatcher } from '../../../src/broker/cluster/peer-request-batcher.ts'
-import { Peers } from '../../../src/broker/cluster/peers.ts'
+import { PeerRequestBatcher, Peers } from '../../../src/broker/cluster/peers.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../../src/core/metadata/cluster-image.ts'
 import { describeReplicas } from '../../../src/formats/protocol/describe-replicas.ts'
 import { wireError } from '../../../src/formats/protocol/error-schema.ts'
@@ -14,7 +13,11 @@ function start() {
   const clock = new ManualClock()
   const dial = deferred<Connection>()
   const request = vi.fn((..._args: unknown[]) => new Promise(() => {}))
-  const peers = new Peers({ clock, connectPeer: () => dial.promise, newestImage: () => EMPTY_IMAGE })
+  const peers = new Peers(
+    clock,
+    () => dial.promise,
+    () => EMPTY_IMAGE,
+  )
   const send = () =>
     peers
       .toBroker(2, describeReplicas, { partitions: [] }, { timeoutMs: 100 })
@@ -75,7 +78,7 @@ describe('peers', () => {
       id === 1
         ? Promise.resolve({ request } as unknown as Connection)
         : Promise.reject(new VltavaError('CONNECTION_FAILED'))
-    const peers = new Peers({ clock: new ManualClock(), connectPeer, newestImage: () => image })
+    const peers = new Peers(new ManualClock(), connectPeer, () => image)
     const writes = partitions.map((_, partition) => ({
       topicId: 't',
       partition,

@@ -53,12 +53,10 @@ function movingTo2(isr: readonly number[]): ClusterImage {
 /** Broker 1 leads in epoch 3 with the records 0 to 4; broker 2 fetches. */
 async function leading(moving: Moving = { image: EMPTY_IMAGE, bytesPerSecond: null }) {
   const hosted = await hostedPartition(1, moving.bytesPerSecond === null ? {} : { isr: [1] })
-  const { clock } = hosted
-  const throttle = new ReassignmentThrottle({
-    clock,
-    image: () => moving.image,
-    bytesPerSecond: () => moving.bytesPerSecond,
-  })
+  const throttle = new ReassignmentThrottle(
+    { ...hosted.context, image: () => moving.image },
+    () => moving.bytesPerSecond,
+  )
   const flow = new FollowerFetch({
     ...hosted,
     followerLiveness: hosted.contacts,

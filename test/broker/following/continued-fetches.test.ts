@@ -2,9 +2,8 @@
 
 import { expect, test, vi } from 'vitest'
 import { UNPOOLED_BUFFERS } from '../../../src/base/receive-buffers.ts'
-import { ContinuedFetches } from '../../../src/broker/following/continued-fetches.ts'
-import { buildFetchState } from '../../../src/broker/following/fetch-state.ts'
-import { LogOperations } from '../../../src/broker/following/log-operations.ts'
+import { ContinuedFetches } from '../../../src/broker/following/pushed-responses.ts'
+import { buildFetchState, LogOperations } from '../../../src/broker/partition/follower-role.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { stamped } from '../../io/storage/fixtures.ts'
 import { hostedPartition } from '../hosted-partition.ts'

@@ -1,8 +1,8 @@
 // The messages that a fetcher of three partitions sends to a leader that the test plays.
 import { describe, expect, it, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
-import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
-import { ReplicaFetcher, type ReplicaFetcherOptions } from '../../../src/broker/following/replica-fetcher.ts'
+import { ReassignmentThrottle } from '../../../src/broker/following/reassignment-throttle.ts'
+import { ReplicaFetcher } from '../../../src/broker/following/replica-fetcher.ts'
 import type { Partition } from '../../../src/broker/partition/partition.ts'
 import type { RequestOf } from '../../../src/formats/protocol/api.ts'
 import type { replicaFetch } from '../../../src/formats/protocol/replica-fetch.ts'
@@ -11,6 +11,7 @@ import { partitionKey } from '../../../src/model/ids.ts'
 import { settled } from '../../io/storage/append/gated-disk.ts'
 import { stamped, TOPIC_ID } from '../../io/storage/fixtures.ts'
 import { hostedPartition } from '../hosted-partition.ts'
+import { testContext } from '../test-context.ts'
 
 const BATCH = stamped({ text: 'x', offset: 5, leaderEpoch: 2 })
 const NO_RECORDS = new Uint8Array(0)
@@ -31,19 +32,17 @@ async function following() {
     },
     notify: (_api: unknown, body: unknown) => notifications.push(body),
   }
-  const fetcher = new ReplicaFetcher({
+  const context = testContext({
     environment,
     settings: {
       replicaFetchMaxBytes: 1_000,
       replicaFetchResponseMaxBytes: 10_000,
       replicaFetchWaitMaxMs: 500,
     },
-    throttle: { appliesTo: () => false, waitMs: () => 0, charge() {} },
-    connect: () => Promise.resolve(connection),
+    peers: { connect: () => Promise.resolve(connection) },
     brokerEpoch: () => 11,
-    counters: new BrokerCounters(),
-    disk: () => ({ diskFull: false }),
-  } as unknown as ReplicaFetcherOptions)
+  })
+  const fetcher = new ReplicaFetcher(context, 2, new ReassignmentThrottle(context, () => null))
   const partitions = hosted.map(({ partition }, index) => {
     Object.assign(partition, { key: partitionKey(TOPIC_ID, index) })
     Object.assign(partition.log, { partition: index })
@@ -71,7 +70,7 @@ async function following() {
     await settled()
   }
   const flush = (partition: Partition): void =>
-    fetcher.reportFlush(partition, partition.follower!.flushed(6)!)
+    fetcher.reportFlush(partition.key, partition.follower!.flushed(6)!)
   await settled()
   await respond(NO_RECORDS)
   fetches.splice(0, fetches.length - 1)
@@ -104,7 +103,7 @@ describe('the partitions of a response share a write', () => {
       { partitions: Array(3).fill({ fetchOffset: 6, flushedOffset: 5 }) },
     ])
     for (const partition of partitions) flush(partition)
-    fetcher.remove(partitions[1]!)
+    fetcher.remove(partitions[1]!.key)
     await settled()
     expect(notifications).toMatchObject([
       { partitions: [0, 2].map((partition) => ({ partition, leaderEpoch: 3, flushedOffset: 6 })) },

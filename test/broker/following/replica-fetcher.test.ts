@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { ReplicaFetcher, type ReplicaFetcherOptions } from '../../../src/broker/following/replica-fetcher.ts'
+import { ReassignmentThrottle } from '../../../src/broker/following/reassignment-throttle.ts'
+import { ReplicaFetcher } from '../../../src/broker/following/replica-fetcher.ts'
 import type { FollowerRole } from '../../../src/broker/partition/follower-role.ts'
 import type { Partition } from '../../../src/broker/partition/partition.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
+import { testContext } from '../test-context.ts'
 
 describe('ReplicaFetcher', () => {
   // A real clock moves within one turn, and a virtual one does not. So the simulation cannot find this.
@@ -20,12 +22,11 @@ describe('ReplicaFetcher', () => {
       logChanges: {},
       log: { health: { corruptRanges: [] } },
     }
-    const fetcher = new ReplicaFetcher({
+    const context = testContext({
       environment: { clock },
-      settings: {},
-      throttle: { appliesTo: () => false, waitMs: () => 0, charge() {} },
-      connect: () => new Promise(() => dials++),
-    } as unknown as ReplicaFetcherOptions)
+      peers: { connect: () => new Promise(() => dials++) },
+    })
+    const fetcher = new ReplicaFetcher(context, 2, new ReassignmentThrottle(context, () => null))
     fetcher.add({ key: 't/0' } as unknown as Partition, role as unknown as FollowerRole)
     clock.advance(1_000)
     expect(dials).toBe(1)

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { StandingWindow } from '../../../src/broker/following/standing-window.ts'
+import { StandingWindow } from '../../../src/broker/following/pushed-responses.ts'
 import { PushPacing } from '../../../src/core/replication/fetch-session.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 

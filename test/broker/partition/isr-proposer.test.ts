@@ -1,11 +1,7 @@
 // The shell that carries proposals of the in-sync set to the controller and its answers back.
 import { describe, expect, it } from 'vitest'
 import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
-import { InterruptibleSleep } from '../../../src/base/async/interruptible-sleep.ts'
-import { silentLog } from '../../../src/base/log.ts'
-import type { ControllerChannel } from '../../../src/broker/cluster/controller-channel.ts'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
-import type { BrokerEnvironment } from '../../../src/broker/common/broker-environment.ts'
 import { IsrProposer, type ProposingLeader } from '../../../src/broker/partition/isr-proposer.ts'
 import type { IsrProposal, IsrResponse } from '../../../src/core/replication/isr.ts'
 import type { alterPartition } from '../../../src/formats/protocol/alter-partition.ts'
@@ -14,6 +10,7 @@ import { toWireError } from '../../../src/formats/protocol/error-schema.ts'
 import type { ErrorName } from '../../../src/model/error-codes.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
+import { testContext } from '../test-context.ts'
 
 type Request = RequestOf<typeof alterPartition>
 type Response = ResponseOf<typeof alterPartition>
@@ -69,13 +66,14 @@ class Shell {
   readonly clock = new ManualClock()
   readonly controller = new Controller()
   readonly counters = new BrokerCounters()
-  readonly proposer = new IsrProposer({
-    environment: { clock: this.clock, log: silentLog } as unknown as BrokerEnvironment,
-    controllerChannel: this.controller as unknown as ControllerChannel,
-    sleeper: new InterruptibleSleep(this.clock),
-    brokerEpoch: () => 7,
-    counters: this.counters,
-  })
+  readonly proposer = new IsrProposer(
+    testContext({
+      environment: { clock: this.clock },
+      controllerChannel: this.controller,
+      brokerEpoch: () => 7,
+      counters: this.counters,
+    }),
+  )
 
   leader(partition: number): Leader {
     return new Leader(partition, () => this.proposer)

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { LagCheck, type Tickable } from '../../../src/broker/partition/lag-check.ts'
+import { LagCheck, type Tickable } from '../../../src/broker/partition/follower-checks.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { hostedPartition } from '../hosted-partition.ts'
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { silentLog } from '../../../src/base/log.ts'
-import { PointGuard } from '../../../src/broker/partition/point-guard.ts'
+import { PointGuard } from '../../../src/broker/common/point-guard.ts'
 import type { PartitionLog } from '../../../src/io/storage/partition-log/partition-log.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
 

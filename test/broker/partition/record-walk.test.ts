@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
-import { estimatedEnd, type Walk, walkRecords } from '../../../src/broker/partition/record-walk.ts'
+import { estimatedEnd, type Walk, walkRecords } from '../../../src/broker/partition/hidden-offsets.ts'
 import type { Replica } from '../../../src/broker/partition/replica-read.ts'
 import { filterRecords } from '../../../src/formats/record/batch-compaction.ts'
 import { nextOffsetOf, writeBaseOffsetAndEpoch } from '../../../src/formats/record/batch-format.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
-import { type WriteListener, WriteWatcher } from '../../../src/broker/partition/write-watcher.ts'
+import { type WriteListener, WriteWatcher } from '../../../src/broker/partition/delayed-requests.ts'
 
 function listener(name: string, outcomes: string[]): WriteListener {
   return {

@@ -1,7 +1,7 @@
 // When a leader responds to acks=1, while the test holds back its fsync.
 import { describe, expect, it } from 'vitest'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
-import type { TopicLimits } from '../../../src/broker/partition/topic-limits.ts'
+import type { TopicLimits } from '../../../src/broker/partition/role-context.ts'
 import { ProduceHandler } from '../../../src/broker/requests/produce-flow.ts'
 import type { LogObserver } from '../../../src/io/storage/partition-log/log-context.ts'
 import type { NodeId } from '../../../src/model/ids.ts'

@@ -14,7 +14,7 @@ import { servicesOf, transactionalId, WiredTransaction } from './wired-transacti
 
 function optionsOf(services: BrokerNode, connectPeer = services.peers.connect): HangingOptions {
   const newestImage = () => services.newestImage
-  const peers = new Peers({ clock: services.environment.clock, connectPeer, newestImage })
+  const peers = new Peers(services.environment.clock, connectPeer, newestImage)
   return { ...services, peers, newestImage, image: () => services.image }
 }
 

@@ -19,8 +19,8 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: 'a follower serves consumers up to the end of its log',
     item: 'REP-34, REP-35',
     edit: {
-      file: 'src/broker/partition/readable-replica.ts',
-      text: 'return Math.min(stateMachine.highWatermark, stateMachine.logEndOffset, log.logEndOffset)',
+      file: 'src/broker/partition/replica-read.ts',
+      text: 'return Math.min(stateMachine.highWatermark, stateMachine.logEndOffset, this.log.logEndOffset)',
       replacement: 'return stateMachine.logEndOffset',
     },
     killer: { kind: 'simulation', expected: /REP-35\b|CHK-/ },

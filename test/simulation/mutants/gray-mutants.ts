@@ -69,7 +69,7 @@ export const GRAY_MUTANTS: readonly Mutant[] = [
     item: 'STALE-LEADER',
     edit: {
       file: 'src/broker/partition/partition.ts',
-      text: 'return this.#role !== null && this.#services.lease.hasExpired(this)',
+      text: 'return this.#role !== null && this.#context.lease.hasExpired(this)',
       replacement: 'return false',
     },
     killer: { kind: 'simulation', expected: /STALE-LEADER/ },

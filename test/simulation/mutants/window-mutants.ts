@@ -19,7 +19,7 @@ export const WINDOW_MUTANTS: readonly Mutant[] = [
     name: 'a follower reports pushed batches as fsynced when they are written',
     item: 'CHK-4',
     edit: {
-      file: 'src/broker/following/continued-fetches.ts',
+      file: 'src/broker/following/pushed-responses.ts',
       text: 'onAppended(key, position.flushedOffset)',
       replacement: 'onAppended(key, position.fetchOffset)',
     },
@@ -35,7 +35,7 @@ export const WINDOW_MUTANTS: readonly Mutant[] = [
     name: 'a follower stays in the window after a failed write',
     item: 'REP-41',
     edit: {
-      file: 'src/broker/following/continued-fetches.ts',
+      file: 'src/broker/following/pushed-responses.ts',
       text: 'state === null || state.body.fetchOffset !== nextOffset',
       replacement: 'state === null',
     },
@@ -51,7 +51,7 @@ export const WINDOW_MUTANTS: readonly Mutant[] = [
     name: 'pushes wait for a slow disk without a limit',
     item: 'ADR 105',
     edit: {
-      file: 'src/broker/following/continued-fetches.ts',
+      file: 'src/broker/following/pushed-responses.ts',
       text: 'this.#waitingBytes <= this.#options.waitingMaxBytes()',
       replacement: 'true',
     },

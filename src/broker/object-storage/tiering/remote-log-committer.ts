@@ -3,7 +3,7 @@ import type { ResponseOf } from '../../../formats/protocol/api.ts'
 import { commitRemoteLog } from '../../../formats/protocol/object-storage/commit-remote-log.ts'
 import type { RemoteLogCommit } from '../../../model/object-storage/remote-log-commit.ts'
 import { REMOTE_LOG_COMMITS_MAX } from '../../../model/object-storage/upload-limits.ts'
-import { PeerRequestBatcher } from '../../cluster/peer-request-batcher.ts'
+import { PeerRequestBatcher } from '../../cluster/peers.ts'
 import type { FeatureContext } from '../../feature/broker-feature.ts'
 
 type CommitResult = ResponseOf<typeof commitRemoteLog>['partitions'][number]

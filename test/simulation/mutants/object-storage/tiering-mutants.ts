@@ -165,8 +165,8 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     name: 'a leader behind damaged objects empties its log',
     item: 'OBJ-05',
     edit: {
-      file: 'src/broker/partition/remote-alignment.ts',
-      text: 'await history().beforeDiscard(log)',
+      file: 'src/broker/partition/remote-replica.ts',
+      text: 'await this.#target().history().beforeDiscard(log)',
       replacement: 'await Promise.resolve()',
     },
     killer: {

@@ -51,7 +51,7 @@ export const STANDBY_MUTANTS: readonly Mutant[] = [
     name: 'a standby deletes the records that its point needs',
     item: 'POINT',
     edit: {
-      file: 'src/broker/partition/point-guard.ts',
+      file: 'src/broker/common/point-guard.ts',
       text: '    return known ?? (',
       replacement: '    if (known) return { ...known, startOffset: Number.POSITIVE_INFINITY }\n    return (',
     },
