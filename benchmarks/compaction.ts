@@ -164,13 +164,16 @@ async function compactUnderLoad(logs: {
         },
         error: (_event: string, fields: unknown) => reject(new Error(JSON.stringify(fields))),
       }
-      const cleaner = new LogCleaner({
+      // Only the parts of a broker that the cleaner uses.
+      const context = {
         tasks,
         environment: { clock, cpu, log, random: createNodeRandom(), process: createNodeProcess() },
         settings: {
-          backoffMs: 1_000,
-          dedupeBufferBytes: 128 * MIB,
-          ioMaxBytesPerSecond: Number.MAX_SAFE_INTEGER,
+          cleaner: {
+            backoffMs: 1_000,
+            dedupeBufferBytes: 128 * MIB,
+            ioMaxBytesPerSecond: Number.MAX_SAFE_INTEGER,
+          },
         },
         registry: {
           appliedImage: EMPTY_IMAGE,
@@ -180,6 +183,8 @@ async function compactUnderLoad(logs: {
             return outcome === null ? [partition] : []
           },
         },
+      }
+      const cleaner = new LogCleaner(context as never, {
         clockCheck: {
           now: async () => ({ wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs(), isTrusted: true }),
         },

@@ -1,3 +1,5 @@
+// One broker: its constructor builds every component, and its methods start them, pass events between them, and stop them. The two ways
+// that matter most are described in requests/produce-handler.ts and fetch/fetch-handler.ts.
 import type { TaskScope } from '../base/async/task-scope.ts'
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
 import { type ClusterImage, isBrokerActive, ordinaryBrokers } from '../core/metadata/cluster-image.ts'
@@ -16,10 +18,8 @@ import { type BrokerContext, type BrokerNodeOptions, createBrokerContext } from 
 import { BrokerLifecycle } from './cluster/broker-lifecycle.ts'
 import { LeaseKeeper } from './cluster/lease-keeper.ts'
 import { type ImageChange, MetadataFollower } from './cluster/metadata-follower.ts'
-import { MetadataNotifier } from './cluster/metadata-notifier.ts'
 import { PeerProber } from './cluster/peer-prober.ts'
 import type { Peers } from './cluster/peers.ts'
-import { StalledClients } from './cluster/stalled-clients.ts'
 import type { BrokerCounters } from './common/broker-counters.ts'
 import type { BrokerEnvironment, BrokerSettings } from './common/broker-environment.ts'
 import { TransactionVerifier } from './coordinator-runtime/transaction-verifier.ts'
@@ -30,7 +30,6 @@ import type { BrokerFeature, FeatureContext, FeatureMemory } from './feature/bro
 import { ConsumerFetch } from './fetch/consumer-fetch.ts'
 import { FollowerFetch } from './fetch/follower-fetch.ts'
 import { ResponseMemoryBudget } from './fetch/response-memory-budget.ts'
-import { FailoverMetadataDelay } from './following/failover-metadata-delay.ts'
 import { ReassignmentThrottle } from './following/reassignment-throttle.ts'
 import { ReplicaFetchers } from './following/replica-fetchers.ts'
 import type { GroupCoordinator } from './groups/group-coordinator.ts'
@@ -44,19 +43,18 @@ import { FollowerLivenessTracker, FollowerNotifier, LagCheck } from './partition
 import { IsrProposer } from './partition/isr-proposer.ts'
 import { LogConflicts } from './partition/log-conflicts.ts'
 import type { PartitionContext } from './partition/partition.ts'
-import { PartitionRegistry } from './partition/partition-registry.ts'
+import { type HostingContext, PartitionRegistry } from './partition/partition-registry.ts'
 import type { QueueRetention } from './queues/queue-retention.ts'
 import { queuesFeature } from './queues/queues-feature.ts'
 import type { ShareManager } from './queues/share-manager.ts'
-import { DeleteRecordsHandler } from './requests/delete-records-flow.ts'
+import { FailoverMetadataDelay, MetadataNotifier, StalledClients } from './requests/cluster-metadata.ts'
+import { DeleteRecordsHandler } from './requests/delete-records.ts'
 import { describeResourceConfigs } from './requests/describe-configs.ts'
-import { DescribeReplicasHandler } from './requests/describe-replicas-flow.ts'
 import { forwardToController } from './requests/forward-to-controller.ts'
-import { IndexBackpressure } from './requests/index-backpressure.ts'
 import { LagMeter } from './requests/lag-meter.ts'
-import { ListOffsetsHandler } from './requests/list-offsets-flow.ts'
-import { ProduceHandler } from './requests/produce-flow.ts'
-import { ProducerIdAllocator } from './requests/producer-id-flow.ts'
+import { ListOffsetsHandler } from './requests/list-offsets.ts'
+import { IndexBackpressure, ProduceHandler } from './requests/produce-handler.ts'
+import { ProducerIdAllocator } from './requests/producer-ids.ts'
 import { type StandbyFeature, standbyFeature } from './standby/standby-feature.ts'
 import type { TimerCoordinator } from './timers/timer-coordinator.ts'
 import { timersFeature } from './timers/timers-feature.ts'
@@ -67,7 +65,7 @@ import { CutOffCheck } from './upkeep/cut-off-check.ts'
 import { LogMaintenance } from './upkeep/log-maintenance.ts'
 
 export class BrokerNode {
-  readonly context: BrokerContext
+  readonly context: HostingContext
   readonly nodeId: NodeId
   readonly environment: BrokerEnvironment
   readonly settings: BrokerSettings
@@ -93,7 +91,7 @@ export class BrokerNode {
   readonly fetchers: ReplicaFetchers
   readonly #leaderThrottle: ReassignmentThrottle
   readonly #followerThrottle: ReassignmentThrottle
-  readonly #followerLiveness: FollowerLivenessTracker
+  readonly #liveness: FollowerLivenessTracker
   readonly #lagCheck: LagCheck
   readonly #isrProposer: IsrProposer
 
@@ -104,7 +102,6 @@ export class BrokerNode {
   readonly followerFetch: FollowerFetch
   readonly listOffsets: ListOffsetsHandler
   readonly deleteRecords: DeleteRecordsHandler
-  readonly describeReplicas: DescribeReplicasHandler
   readonly lagMeter: LagMeter
   readonly producerIds: ProducerIdAllocator
   /** Delays Kafka's Metadata responses during a failover, until the new leader is known. */
@@ -134,36 +131,34 @@ export class BrokerNode {
       newestImage: () => this.#metadataFollower.image,
       heartbeatNow: () => this.#lifecycle.heartbeatNow(),
     })
-    const { nodeId, environment, settings, directory, guard, peers, tasks, counters, image } = context
-    const { clock, log } = environment
-    this.context = context
-    this.nodeId = nodeId
+    const { environment, settings, directory, guard, tasks, counters } = context
+    const { clock } = environment
+    this.nodeId = context.nodeId
     this.environment = environment
     this.settings = settings
     this.directory = directory
     this.guard = guard
-    this.peers = peers
+    this.peers = context.peers
     this.tasks = tasks
     this.counters = counters
-    const { heartbeatNow } = context
-    const { readBuffers } = directory
-    /** The context with a task scope of its own. */
+    /** A context with a task scope of its own. */
     const scoped = <Context extends BrokerContext>(of: Context): Context => ({ ...of, tasks: tasks.child() })
 
-    const prober = new PeerProber(context)
-    this.#prober = prober
+    // Membership in the cluster.
+    this.#prober = new PeerProber(context)
     this.lease = new LeaseKeeper(scoped(context), (target) => this.#maximalIsrOf(target))
     this.#metadataFollower = new MetadataFollower(scoped(context), this.lease, (change) =>
       this.#onImageFetched(change),
     )
-    this.#lifecycle = new BrokerLifecycle(scoped(context), prober, {
+    this.#lifecycle = new BrokerLifecycle(scoped(context), this.#prober, {
       registry: () => this.registry,
       standbyReport: () => this.standby.keeper.report,
     })
     this.#metadataWaiters = new ThresholdWaiters(clock)
-    this.metadataNotifier = new MetadataNotifier(guard.authorizer)
-    this.#stalledClients = new StalledClients(nodeId, () => guard.quotas.connectionLimits.disconnectAll())
+    this.metadataNotifier = new MetadataNotifier(context)
+    this.#stalledClients = new StalledClients(context)
 
+    // Replication.
     this.#leaderThrottle = new ReassignmentThrottle(context, () => settings.leaderThrottledBytesPerSecond)
     this.#followerThrottle = new ReassignmentThrottle(
       context,
@@ -171,15 +166,14 @@ export class BrokerNode {
       () => this.standby.keeper.isFirstCopy,
     )
     this.fetchers = new ReplicaFetchers(context, this.#followerThrottle)
-    const followerLiveness = new FollowerLivenessTracker(context, prober, () => this.#lagCheck.checkAllNow())
-    this.#followerLiveness = followerLiveness
+    this.#liveness = new FollowerLivenessTracker(context, this.#prober, () => this.#lagCheck.checkAllNow())
     this.#lagCheck = new LagCheck(
       clock,
       () => this.registry.hostedPartitions,
       () => this.#onTick(),
     )
     this.#isrProposer = new IsrProposer(context)
-    const remoteReaders = createRemoteReaders(context, readBuffers, {
+    const remoteReaders = createRemoteReaders(context, directory.readBuffers, {
       onLoaded: (key) => this.registry.find(key)?.highWatermarkWaiters.wakeAll(),
       storage: () => this.remote,
     })
@@ -189,60 +183,49 @@ export class BrokerNode {
       lease: this.lease,
       fetchers: this.fetchers,
       lagCheck: this.#lagCheck,
-      followerLiveness,
+      followerLiveness: this.#liveness,
       keyIndexes: indexes,
       isrProposer: this.#isrProposer,
       conflicts: new LogConflicts(context),
       followerNotifier: new FollowerNotifier(context),
       remoteReads: remoteReaders.remoteReads,
     }
-    const registry = new PartitionRegistry(partitionContext, {
+    this.registry = new PartitionRegistry(partitionContext, {
       historyOf: (image, partition) => remoteReaders.history.of(image, partition),
       onImagePublished: (before, after) => this.#onImagePublished(before, after),
       onRoleChangeAfterPublish: () => this.#onRolesChanged(),
       onCorruption: () => this.#onCorruption(),
     })
-    this.registry = registry
-    const budget = new ResponseMemoryBudget({ clock, log, maxBytes: settings.responsesMaxBytes })
-    this.responseBudget = budget
-    const reading = { ...context, registry, budget, readBuffers }
-    const lagMeter = new LagMeter(reading)
-    this.lagMeter = lagMeter
-    this.followerFetch = new FollowerFetch({ ...reading, followerLiveness, throttle: this.#leaderThrottle })
-    const listOffsets = new ListOffsetsHandler({ clock, registry })
-    this.listOffsets = listOffsets
+    const { registry, freshImage, whenApplied } = this
+    const hosting: HostingContext = { ...context, registry, freshImage, whenApplied }
+    this.context = hosting
 
+    // The request handlers that features use.
+    this.responseBudget = new ResponseMemoryBudget(environment, settings.responsesMaxBytes)
+    this.lagMeter = new LagMeter(hosting)
+    this.listOffsets = new ListOffsetsHandler(hosting)
+    const { responseBudget: budget, lagMeter, listOffsets } = this
+    this.followerFetch = new FollowerFetch(hosting, budget, this.#liveness, this.#leaderThrottle)
+
+    // The features.
     const add = <Feature extends BrokerFeature>(feature: Feature): Feature => {
       this.features.push(feature)
       return feature
     }
     // This feature gets no `FeatureContext`, because it creates the clock check that is part of one.
     this.maintenance = add(
-      new LogMaintenance({
-        ...reading,
-        tasks: tasks.child(),
-        freshImage: this.freshImage,
-        remoteReads: remoteReaders.remoteReads,
+      new LogMaintenance(scoped(hosting), remoteReaders.remoteReads, {
         queueRetention: () => this.queueRetention,
         requestTieredRetention: (partition) => this.remote.tiering.requestRetention(partition),
       }),
     )
     const { clockCheck, voterClockReader, letters } = this.maintenance
-    const { freshImage, whenApplied, lease, metadataNotifier } = this
-    const own = (): FeatureContext => ({
-      ...context,
-      tasks: tasks.child(),
-      registry,
-      clockCheck,
-      freshImage,
-      whenApplied,
-    })
-    const blockBase = (): number => this.newestImage.producerIdBase
-    const producerIds = new ProducerIdAllocator({ ...context, lifecycle: this.#lifecycle, blockBase })
+    const own = (): FeatureContext => ({ ...scoped(hosting), clockCheck })
+    const producerIds = new ProducerIdAllocator(context)
     this.producerIds = producerIds
-    const verifier = new TransactionVerifier(peers)
+    const verifier = new TransactionVerifier(context.peers)
     const onSteppedAside = (): void => this.#onRolesChanged()
-    this.cutOffCheck = add(new CutOffCheck({ ...own(), lease, metadataNotifier, onSteppedAside }))
+    this.cutOffCheck = add(new CutOffCheck(own(), this.lease, this.metadataNotifier, onSteppedAside))
     const { groups, lagTrends } = add(
       groupsFeature(own(), { verifier, lagMeter, authorizer: guard.authorizer }),
     )
@@ -269,7 +252,7 @@ export class BrokerNode {
     add(cutFeature(own(), transactions))
     const storedMetadataOffset = (): MetadataOffset | null =>
       options.controllerImage()?.metadataOffset ?? null
-    this.standby = add(standbyFeature({ ...own(), storedMetadataOffset, onChange: heartbeatNow }))
+    this.standby = add(standbyFeature({ ...own(), storedMetadataOffset, onChange: context.heartbeatNow }))
     this.remote = add(
       new RemoteStorage({
         ...own(),
@@ -283,23 +266,17 @@ export class BrokerNode {
       }),
     )
 
-    const backpressure = new IndexBackpressure({ environment, registry, indexes })
-    this.metadataDelay = new FailoverMetadataDelay({
-      clock,
-      disconnectedLeaders: () => this.fetchers.connectionLostAtMsByLeader,
-      images: () => ({ applied: image(), newest: this.newestImage }),
-      isStopped: () => tasks.isStopped,
-      waitForNextImage: (timeoutMs) =>
-        this.#metadataWaiters.waitUntilReached(image().metadataOffset + 1, timeoutMs),
-    })
-    this.produce = new ProduceHandler({ ...reading, verifier, converters: { timers }, backpressure })
-    this.fetch = new ConsumerFetch(reading)
-    this.describeReplicas = new DescribeReplicasHandler({ registry })
-    this.deleteRecords = new DeleteRecordsHandler({
-      ...reading,
+    // The other request handlers.
+    const backpressure = new IndexBackpressure(hosting, indexes)
+    this.metadataDelay = new FailoverMetadataDelay(context, this.fetchers, (timeoutMs) =>
+      this.#metadataWaiters.waitUntilReached(this.image.metadataOffset + 1, timeoutMs),
+    )
+    this.produce = new ProduceHandler(hosting, { verifier, converters: { timers }, backpressure })
+    this.fetch = new ConsumerFetch(hosting, budget)
+    this.deleteRecords = new DeleteRecordsHandler(hosting, {
       commitLogStart: (partition, offset) => this.remote.tiering.commitLogStart(partition, offset),
       beforeDeletion: (partition, offset, timeoutMs) =>
-        beforeRecordDeletion({ ...context, freshImage }, partition, offset, timeoutMs),
+        beforeRecordDeletion(hosting, partition, offset, timeoutMs),
     })
   }
 
@@ -427,14 +404,9 @@ export class BrokerNode {
 
   /** Forwards a request to the active controller. The request must be within the limits of its schema. */
   forward<A extends AnyApi>(api: A, request: RequestOf<A>): Promise<ResponseOf<A>> {
-    const { context, whenApplied, freshImage, remote } = this
-    return forwardToController(api, request, {
-      ...context,
-      clock: this.environment.clock,
-      whenApplied,
-      beforeForwarding: () => beforeTopicDeletion({ ...context, freshImage }, api, request),
-      hasStoreCheckFailed: () => remote.probe.hasFailed,
-      requireStore: () => remote.probe.requireReady(),
+    return forwardToController(this.context, api, request, {
+      store: this.remote.probe,
+      beforeForwarding: () => beforeTopicDeletion(this.context, api, request),
     })
   }
 
@@ -499,9 +471,9 @@ export class BrokerNode {
     this.#adoptClusterId(after)
     this.#applySettings(after)
     this.guard.metadata.update(after)
-    this.metadataNotifier.publish(this.nodeId, { before, after })
+    this.metadataNotifier.publish(before, after)
     this.#onRolesChanged()
-    this.#updateStalledClients()
+    this.#stalledClients.update()
     // Nobody calls a broker that leads nothing. So its port is tested now, before it gets its leaderships back.
     if (hasBrokerReturned(before, after)) this.#prober.start()
     this.#metadataWaiters.advanceTo(after.metadataOffset)
@@ -545,18 +517,14 @@ export class BrokerNode {
 
   /** The node has sidelined itself because of its disk, or has returned, or the fault has changed. */
   onVitalsChanged(): void {
-    this.#updateStalledClients()
+    this.#stalledClients.update()
     this.#lifecycle.heartbeatNow()
     this.fetchers.sendKeepalives()
   }
 
-  #updateStalledClients(): void {
-    this.#stalledClients.update(this.image, this.context.vitals.sidelined?.fault === 'stalled')
-  }
-
   /** Runs the periodic checks of peers and of the lease, and sends a heartbeat at once when the disk becomes full or gets space again. */
   #onTick(): void {
-    this.#followerLiveness.tick()
+    this.#liveness.tick()
     this.cutOffCheck.tick()
     if (this.fetchers.checkLeaders(this.#prober.unreachablePeers)) this.#prober.start()
     const isDiskFull = this.directory.readOnlyReason !== null

@@ -40,15 +40,21 @@ import {
 import type { BrokerNode } from './broker-node.ts'
 import { fetchPolicy } from './fetch/consumer-fetch.ts'
 import { PointRead, readPolicy } from './fetch/point-read.ts'
-import { handleRepairRead } from './fetch/repair-read.ts'
 import { checkDeadLetterConfig } from './groups/dead-letter-config.ts'
-import { ClientAddresses } from './requests/client-addresses.ts'
-import { describeCluster, metadataPolicy } from './requests/describe-cluster.ts'
+import {
+  ClientAddresses,
+  describeCluster,
+  metadataPolicy,
+  StaleMetadataGate,
+} from './requests/cluster-metadata.ts'
 import { groupConfigsPage } from './requests/describe-configs.ts'
-import { handleDescribeLogEnds } from './requests/describe-log-ends.ts'
-import { handleMeasureLogs } from './requests/measure-logs.ts'
-import { producePolicy } from './requests/produce-flow.ts'
-import { StaleMetadataGate } from './requests/stale-metadata-gate.ts'
+import {
+  handleDescribeLogEnds,
+  handleDescribeReplicas,
+  handleMeasureLogs,
+} from './requests/describe-replicas.ts'
+import { producePolicy } from './requests/produce-handler.ts'
+import { handleRepairRead } from './upkeep/replica-repairer.ts'
 
 export function addNativeHandlers(router: AuthorizingRouter, broker: BrokerNode): void {
   for (const feature of broker.features) feature.addHandlers?.(router)
@@ -64,7 +70,7 @@ export function addNativeHandlers(router: AuthorizingRouter, broker: BrokerNode)
  */
 function addClusterHandlers(router: AuthorizingRouter, broker: BrokerNode): void {
   const addressesFor = (connection: Connection): ClientAddresses =>
-    new ClientAddresses(broker.image, broker.context.identity, connection)
+    new ClientAddresses(broker.context, connection)
   const staleMetadataGate = new StaleMetadataGate(broker.environment.clock, broker.lease)
   router.handle(clusterMetadata, metadataPolicy, ({ connection, body }) => {
     broker.requireMetadata()
@@ -95,7 +101,7 @@ function addClusterHandlers(router: AuthorizingRouter, broker: BrokerNode): void
 
 /** Writes, reads and deletes records. A point read is a single read of one partition, without a consumer. */
 function addRecordHandlers(router: AuthorizingRouter, broker: BrokerNode): void {
-  const { environment, registry, counters, responseBudget: budget, lagMeter } = broker
+  const { context, registry, lagMeter } = broker
   router.handle(produce, producePolicy, async ({ body, payload, connection }, permissions) => ({
     body: await broker.produce.handle(body, payload, permissions, connection.login.principal),
   }))
@@ -105,14 +111,7 @@ function addRecordHandlers(router: AuthorizingRouter, broker: BrokerNode): void 
   router.handle(fetch, fetchPolicy, ({ body, connection, response }, permissions) =>
     broker.fetch.handle(body, permissions, connection, response),
   )
-  const { filteredReads } = broker.fetch
-  const pointRead = new PointRead({
-    environment,
-    registry,
-    counters,
-    budget,
-    filteredReads,
-  })
+  const pointRead = new PointRead(context, broker.responseBudget, broker.fetch.filteredReads)
   router.handle(read, readPolicy, ({ body, connection, response }) =>
     pointRead.handle(body, connection, response),
   )
@@ -140,7 +139,7 @@ function addRecordHandlers(router: AuthorizingRouter, broker: BrokerNode): void 
     describeReplicas,
     perPartition(ACTIONS.describeOffsets, { leaderEpoch: 0, replicas: [] }),
     async ({ body }) => ({
-      body: await broker.describeReplicas.handle(body),
+      body: await handleDescribeReplicas(registry, body),
     }),
   )
   router.handle(
@@ -155,7 +154,7 @@ function addReplicationHandlers(router: AuthorizingRouter, broker: BrokerNode): 
   router.handle(replicaFetch, (call) => followerFetch.handle(call.body, call.connection, call.response))
   router.handle(replicaRead, (call) => handleRepairRead(call, registry, budget))
   router.handle(describeLogEnds, ({ body }) => ({ body: handleDescribeLogEnds(registry, body) }))
-  router.handle(measureLogs, async ({ body }) => ({ body: await handleMeasureLogs(broker, body) }))
+  router.handle(measureLogs, async ({ body }) => ({ body: await handleMeasureLogs(broker.context, body) }))
   router.handle(compactionProgress, ({ body }) => ({ body: maintenance.compactionPeers.handle(body) }))
   router.handle(flushNotification, ({ connection, body }) => {
     followerFetch.handleFlushNotification(body, connection.identity!.nodeId)
@@ -207,7 +206,7 @@ export function forwardingHandler(api: AnyApi, broker: BrokerNode): AuthorizedHa
     const field =
       api === describeQuorum ? 'members' : api === addVoter || api === removeVoter ? 'voters' : null
     if (field === null) return { body: response }
-    const addresses = new ClientAddresses(broker.image, broker.context.identity, connection)
+    const addresses = new ClientAddresses(broker.context, connection)
     return { body: { ...response, [field]: addresses.inQuorum(response[field]) } }
   }
 }

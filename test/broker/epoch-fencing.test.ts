@@ -1,11 +1,10 @@
 // Which leader epochs the requests of clients are served in, and that a refused one leaves no trace.
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
-import { BrokerCounters } from '../../src/broker/common/broker-counters.ts'
 import { ConsumerFetch } from '../../src/broker/fetch/consumer-fetch.ts'
-import { DeleteRecordsHandler } from '../../src/broker/requests/delete-records-flow.ts'
-import { ListOffsetsHandler } from '../../src/broker/requests/list-offsets-flow.ts'
-import { ProduceHandler } from '../../src/broker/requests/produce-flow.ts'
+import { DeleteRecordsHandler } from '../../src/broker/requests/delete-records.ts'
+import { ListOffsetsHandler } from '../../src/broker/requests/list-offsets.ts'
+import { ProduceHandler } from '../../src/broker/requests/produce-handler.ts'
 import { fromWireError, type WireError } from '../../src/formats/protocol/error-schema.ts'
 import type { Connection } from '../../src/io/net/connection.ts'
 import { UNRESTRICTED } from '../../src/security/acl/permissions.ts'
@@ -23,7 +22,7 @@ type Ask = (hosted: HostedPartition, currentLeaderEpoch: number) => Promise<Answ
 const target = (currentLeaderEpoch: number) => ({ topicId: TOPIC_ID, partition: 0, currentLeaderEpoch })
 
 async function fetchFrom(hosted: HostedPartition, epoch: number, fromReplica: boolean): Promise<Answer> {
-  const flow = new ConsumerFetch({ ...hosted, counters: new BrokerCounters() })
+  const flow = new ConsumerFetch(hosted.context, hosted.budget)
   const reader = { onClose: () => () => {} } as unknown as Connection
   const partitions = [
     { ...target(epoch), fetchOffset: 0, maxBytes: 1_000, lastFetchedEpoch: -1, fromReplica },
@@ -46,7 +45,7 @@ async function agree({ partition: { follower } }: HostedPartition): Promise<void
 
 const REQUESTS: Readonly<Record<string, Ask>> = {
   async produce(hosted, epoch) {
-    const flow = new ProduceHandler({ verifier: NO_TRANSACTIONS, ...hosted, counters: new BrokerCounters() })
+    const flow = new ProduceHandler(hosted.context, { verifier: NO_TRANSACTIONS })
     const batch = batchOf({ text: 'new' })
     const partitions = [{ ...target(epoch), batchesBytes: batch.length, pipelined: false }]
     const answer = flow.handle(
@@ -67,11 +66,11 @@ const REQUESTS: Readonly<Record<string, Ask>> = {
     return await fetchFrom(hosted, epoch, true)
   },
   async 'list offsets'(hosted, epoch) {
-    const flow = new ListOffsetsHandler(hosted)
+    const flow = new ListOffsetsHandler(hosted.context)
     return await flow.handle({ partitions: [{ ...target(epoch), spec: { type: 'earliest' } }] })
   },
   async 'delete records'(hosted, epoch) {
-    const flow = new DeleteRecordsHandler(hosted)
+    const flow = new DeleteRecordsHandler(hosted.context)
     const answer = flow.handle({ timeoutMs: 1, partitions: [{ ...target(epoch), beforeOffset: 0 }] })
     // One that is let in waits for the follower, in vain.
     await setImmediate()

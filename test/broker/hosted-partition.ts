@@ -2,14 +2,13 @@
 
 import { expect } from 'vitest'
 import type { TaskScope } from '../../src/base/async/task-scope.ts'
-import { silentLog } from '../../src/base/log.ts'
 import type { PeerProber } from '../../src/broker/cluster/peer-prober.ts'
 import type { BrokerEnvironment } from '../../src/broker/common/broker-environment.ts'
 import { PointGuard } from '../../src/broker/common/point-guard.ts'
 import { ResponseMemoryBudget } from '../../src/broker/fetch/response-memory-budget.ts'
 import { FollowerLivenessTracker } from '../../src/broker/partition/follower-checks.ts'
 import { LogConflicts } from '../../src/broker/partition/log-conflicts.ts'
-import { Partition, type PartitionContext } from '../../src/broker/partition/partition.ts'
+import { Partition } from '../../src/broker/partition/partition.ts'
 import type { HostingContext, PartitionRegistry } from '../../src/broker/partition/partition-registry.ts'
 import type { RemoteTargetState } from '../../src/broker/partition/remote-replica.ts'
 import type { TopicLimits } from '../../src/broker/partition/role-context.ts'
@@ -103,7 +102,7 @@ export async function hostedPartition(
   }
   const ignore = (): void => {}
   const conflicts = new LogConflicts(context)
-  const partitionContext = testContext<PartitionContext>({
+  const partitionContext = testContext({
     ...context,
     lease: { hasExpired: () => false, possibleLeaders: () => [] },
     pointGuard: new PointGuard(
@@ -146,9 +145,9 @@ export async function hostedPartition(
     environment,
     tasks,
     contacts,
-    budget: new ResponseMemoryBudget({ clock, log: silentLog, maxBytes: 256 * 1024 * 1024 }),
+    budget: new ResponseMemoryBudget(environment, 256 * 1024 * 1024),
     registry,
-    context: testContext({ ...context, registry }),
+    context: { ...context, registry },
     followerReaches(offset, lastFetchedEpoch = 2) {
       partition.requireLeader().followerFetched({
         replicaId: 2,

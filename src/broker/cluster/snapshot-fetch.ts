@@ -19,7 +19,7 @@ import type { ControllerChannel } from './controller-channel.ts'
 const CHUNK_MAX_BYTES = 256 * 1024
 const CHUNK_TIMEOUT_MS = 10_000
 
-export type SnapshotId = NonNullable<ResponseOf<typeof fetchMetadata>['snapshot']>
+type SnapshotId = NonNullable<ResponseOf<typeof fetchMetadata>['snapshot']>
 
 /**
  * @throws VltavaError if a request fails; SNAPSHOT_NOT_FOUND if the controller now has a newer snapshot; CORRUPT_MESSAGE or

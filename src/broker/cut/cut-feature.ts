@@ -9,8 +9,7 @@ import {
   releaseMarkers,
 } from '../../formats/protocol/object-storage/backup-peer-apis.ts'
 import { partitionKey } from '../../model/ids.ts'
-import type { BrokerFeature, FeatureContext } from '../feature/broker-feature.ts'
-import { requireApplied } from '../feature/require-applied.ts'
+import { type BrokerFeature, type FeatureContext, requireApplied } from '../feature/broker-feature.ts'
 import type { TransactionCoordinator } from '../transactions/transaction-coordinator.ts'
 import { cutPartition, findUnavailable } from './partition-cut.ts'
 

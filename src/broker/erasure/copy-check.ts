@@ -21,10 +21,9 @@ import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { JobErrorEraser } from '../queues/job-error-eraser.ts'
-import type { LetterEraser } from '../upkeep/letter-eraser.ts'
-import type { LetterPartition } from '../upkeep/letter-replicas.ts'
+import { mayHaveReplacedRecords } from '../upkeep/compaction-peers.ts'
+import type { LetterEraser, LetterPartition } from '../upkeep/letter-eraser.ts'
 import { mayHaveLostLetters } from '../upkeep/stored-letters.ts'
-import { mayHaveReplacedRecords } from '../upkeep/uncompacted-records.ts'
 import { findResultsByKey } from './results-by-key.ts'
 
 type Erasure = RequestOf<typeof checkErasedCopies>

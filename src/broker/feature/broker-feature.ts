@@ -1,6 +1,8 @@
 // The contract between the broker and a feature, such as groups or queues. Every feature gets a `FeatureContext`, and implements
 // those calls of `BrokerFeature` that it needs. So the broker can start, notify and stop its features without knowing them.
 
+import { notFinalizedError } from '../../core/metadata/readable-records.ts'
+import { VltavaError } from '../../model/errors.ts'
 import type { MemoryBudgetName, MemoryUse } from '../../model/memory-budgets.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { AuthorizingRouter } from '../../security/acl/native-policy.ts'
@@ -29,4 +31,33 @@ export interface BrokerFeature {
   memory(): FeatureMemory
   /** Must do no I/O, because every health check calls it. */
   problems?(): Iterable<NodeFinding>
+}
+
+/**
+ * A request can depend on metadata that its sender has seen and this broker has not. This check waits until the broker has applied that
+ * metadata offset, and fails the request if that takes too long.
+ */
+export async function requireApplied(context: FeatureContext, metadataOffset: number): Promise<void> {
+  const isApplied = (): boolean => context.image().metadataOffset >= metadataOffset
+  if (!isApplied()) await context.whenApplied(metadataOffset, context.settings.controllerRequestTimeoutMs)
+  if (!isApplied())
+    throw new VltavaError(
+      'REQUEST_TIMED_OUT',
+      `Broker ${context.nodeId} has not applied the latest metadata yet.`,
+    )
+}
+
+/**
+ * Refuses a request for a new feature until the cluster's upgrade is finalized, which means that its metadata version has been raised to
+ * the one that the feature needs.
+ *
+ * Asks the controller for fresh metadata before it refuses, because the upgrade may have been finalized a moment ago.
+ */
+export async function requireFinalized(
+  { image, freshImage }: Pick<FeatureContext, 'image' | 'freshImage'>,
+  version: number,
+  feature: string,
+): Promise<void> {
+  if (image().metadataVersion < version && (await freshImage()).metadataVersion < version)
+    throw notFinalizedError(feature)
 }

@@ -1,40 +1,26 @@
-// The consumer's side of a fetch. `FetchHandler` runs the steps that all fetches share; the strategy here reads one partition for a
-// consumer, with its permissions, isolation level and key filter.
-//
-// Hidden offsets are those of transaction markers and aborted batches. Native clients get the consumer view of a log, in which empty
-// batches take their place.
-
-import type { TaskScope } from '../../base/async/task-scope.ts'
 import { totalBytes } from '../../base/bytes.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { hasTransactionalBatch } from '../../core/log/aborted-transactions.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { fetch } from '../../formats/protocol/fetch.ts'
 import { leaderEpochOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import type { PendingResponse } from '../../io/net/pending-response.ts'
-import type { ReadBuffers } from '../../io/storage/segment/read-buffers.ts'
 import { lastBatchOf, offsetAfter } from '../../io/storage/segment/tail-cache.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import { budgetBytes } from '../../model/memory-budgets.ts'
+import { budgetBytes, MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import { checkBeforeAndAfter, type Policy, policy, requireKeys } from '../../security/acl/native-policy.ts'
 import { type Permissions, UNRESTRICTED } from '../../security/acl/permissions.ts'
-import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'
-import { ErasureLookup } from '../key-filter/erasure-lookup.ts'
-import { KeyFilter } from '../key-filter/key-filter.ts'
-import { unerased } from '../key-filter/unerased-log.ts'
+import { KeyFilter } from '../key-filter/key-scanner.ts'
+import { ErasureLookup, unerased } from '../key-filter/unerased-log.ts'
 import { isStoreUnavailable, toConsumerWireError } from '../object-storage/reads/read-errors.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
-import {
-  HIDDEN_SCAN_MAX_BYTES,
-  mayHideOffsetsFrom,
-  ScanQueue,
-  scanHiddenOffsets,
-} from '../partition/hidden-offsets.ts'
+import { mayHideOffsetsFrom, ScanQueue } from '../partition/hidden-offsets.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { HostingContext } from '../partition/partition-registry.ts'
 import {
   blockingTransaction,
   consumerBound,
@@ -44,24 +30,27 @@ import {
   type ReadResult,
   type ReplicaBounds,
 } from '../partition/replica-read.ts'
-import { toConsumerView } from './consumer-view.ts'
-import { FetchHandler, type FetchResult } from './fetch-handler.ts'
-import type { FetchSessions } from './fetch-sessions.ts'
-import type { FetchRequest, FetchStrategy } from './fetch-strategy.ts'
-import { FilteredReads } from './filtered-reads.ts'
+import {
+  endOfHiddenOffsetsAfter,
+  readSkippingEmptyBatches,
+  resultOfEmptyBatches,
+  toConsumerView,
+} from './consumer-view.ts'
 import {
   countRecords,
   dataResult,
   errorResult,
+  type FetchRequest,
+  type FetchResult,
   type PartitionData,
   type PartitionResponse,
   toPartitionResponse,
   ZERO_REPLICA_BOUNDS,
-} from './partition-data.ts'
-import { recycleWhenSent } from './recycle-when-sent.ts'
+} from './fetch-data.ts'
+import { FetchHandler, type FetchStrategy } from './fetch-handler.ts'
+import type { FetchPartitions, FetchSessions } from './fetch-sessions.ts'
+import { FilteredReads } from './filtered-reads.ts'
 import type { FetchConnection, ResponseMemoryBudget } from './response-memory-budget.ts'
-import { readSkippingEmptyBatches, resultOfEmptyBatches } from './skip-empty-batches.ts'
-import { WaitingFetches } from './waiting-fetches.ts'
 
 type Request = RequestOf<typeof fetch> & Pick<FetchRequest, 'reportsAllPartitions' | 'reportsLogStartMoves'>
 
@@ -78,35 +67,28 @@ export type ConsumerPosition = Request['partitions'][number] & {
   readonly keyFilter?: KeyFilter
 }
 
-export interface ConsumerFetchOptions {
-  readonly environment: BrokerEnvironment
-  readonly registry: PartitionRegistry
-  readonly counters: BrokerCounters
-  readonly budget: ResponseMemoryBudget
-  /** Gets back the buffers of file reads once their response is sent. */
-  readonly readBuffers?: ReadBuffers
-}
-
 /** Serves committed records to consumers: from the leader, or from a follower if the consumer asks for that. */
-export class ConsumerFetch {
+export class ConsumerFetch implements FetchStrategy<Request, ConsumerPosition> {
+  readonly fetcher = 'consumer'
   readonly sessions: FetchSessions<ConsumerPosition>
   readonly waitingFetches: WaitingFetches
   readonly filteredReads: FilteredReads
-  readonly #handler: FetchHandler<Request, ConsumerPosition>
+  readonly #context: HostingContext
+  readonly #scans = new ScanQueue()
+  readonly #erasures = new ErasureLookup()
 
-  constructor(options: ConsumerFetchOptions & { readonly tasks: TaskScope }) {
-    const { environment, budget } = options
-    this.waitingFetches = new WaitingFetches(environment)
-    this.filteredReads = new FilteredReads(options)
-    this.#handler = new FetchHandler({
-      clock: environment.clock,
-      strategy: new ConsumerStrategy(options, this.filteredReads),
+  constructor(context: HostingContext, budget: ResponseMemoryBudget) {
+    const { environment } = context
+    const handler = new FetchHandler(
+      context,
       budget,
-      servesFollowers: false,
-      onPush: () => options.counters.pushes.consumer++,
-      sessionsMaxBytes: budgetBytes('fetch_sessions', environment.process.memoryMaxBytes),
-    })
-    this.sessions = this.#handler.sessions
+      this,
+      budgetBytes('fetch_sessions', environment.process.memoryMaxBytes),
+    )
+    this.#context = context
+    this.sessions = handler.sessions
+    this.waitingFetches = new WaitingFetches(environment, handler)
+    this.filteredReads = new FilteredReads(context)
   }
 
   handle(
@@ -121,9 +103,7 @@ export class ConsumerFetch {
       permissions === UNRESTRICTED
         ? request
         : { ...request, partitions: request.partitions.map((entry) => ({ ...entry, permissions })) }
-    return this.waitingFetches.serve(guarded, connection, (bounded) =>
-      this.#handler.handle(bounded, connection, response),
-    )
+    return this.waitingFetches.serve(guarded, connection, response)
   }
 
   /** Serves a fetch that names keys. Such a request has no session, so the API's policy authorizes it as a whole. */
@@ -136,51 +116,35 @@ export class ConsumerFetch {
     if (request.session !== null)
       throw new VltavaError('INVALID_REQUEST', 'A fetch with keys cannot use a fetch session.')
     const partitions = request.partitions.map((entry) => ({ ...entry, keyFilter }))
-    const result = await this.waitingFetches.serve({ ...request, partitions }, connection, (bounded) =>
-      this.#handler.handle(bounded, connection, response),
-    )
+    const result = await this.waitingFetches.serve({ ...request, partitions }, connection, response)
     return { ...result, scannedBytes: keyFilter.scannedBytes }
   }
-}
 
-class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
-  readonly #registry: PartitionRegistry
-  readonly #counters: BrokerCounters
-  readonly #environment: BrokerEnvironment
-  readonly #scans = new ScanQueue()
-  readonly #erasures = new ErasureLookup()
-  readonly #readBuffers: ReadBuffers | undefined
-  readonly #filteredReads: FilteredReads
-
-  constructor(
-    { environment, registry, counters, readBuffers }: ConsumerFetchOptions,
-    filteredReads: FilteredReads,
-  ) {
-    this.#filteredReads = filteredReads
-    this.#environment = environment
-    this.#readBuffers = readBuffers
-    this.#registry = registry
-    this.#counters = counters
+  addPartitions(request: Request, partitions: FetchPartitions<ConsumerPosition>): void {
+    for (const position of request.partitions) {
+      const role = partitions.isSession ? this.#servingReplica(position) : null
+      partitions.add(position, position, role, this.#waitListsFor(position))
+    }
   }
 
-  createReadPosition(partition: ConsumerPosition): ConsumerPosition {
-    return partition
-  }
-
-  #find({ topicId, partition }: ConsumerPosition): Partition | null {
-    return this.#registry.find(this.#registry.keyOf(topicId, partition))
-  }
-
-  servingRole(position: ConsumerPosition): ReadableReplica | null {
-    return this.#find(position)?.readableReplica(position.fromReplica) ?? null
-  }
-
-  waitListsFor(position: ConsumerPosition): readonly ParkedFetches[] {
+  #waitListsFor(position: ConsumerPosition): readonly ParkedFetches[] {
     const hosted = this.#find(position)
     if (hosted === null) return []
     const filter = position.keyFilter
-    if (filter === undefined || this.servingRole(position) === null) return [hosted.highWatermarkWaiters]
-    return this.#filteredReads.waitListsFor({ partition: hosted, filter, position })
+    if (filter === undefined || this.#servingReplica(position) === null) return [hosted.highWatermarkWaiters]
+    return this.filteredReads.waitListsFor({ partition: hosted, filter, position })
+  }
+
+  isCaughtUp(position: ConsumerPosition): boolean {
+    const { fetchOffset, currentLeaderEpoch, permissions } = position
+    const leader = this.#find(position)?.readableReplica(false) ?? null
+    return (
+      leader !== null &&
+      fetchOffset === leader.highWatermark &&
+      currentLeaderEpoch === leader.leaderEpoch &&
+      leader.checkPosition(position) === null &&
+      (permissions === undefined || ACTIONS.fetch.check(permissions, position) === null)
+    )
   }
 
   /**
@@ -188,21 +152,22 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
    * consumer's position diverges from this log.
    */
   read(position: ConsumerPosition, limit: ReadLimit): PartitionData | Promise<PartitionData> {
+    const { registry } = this.#context
     const { fetchOffset: offset } = position
     let bounds = ZERO_REPLICA_BOUNDS
     let replica: ReadableReplica | undefined
     try {
       const error = position.permissions ? ACTIONS.fetch.check(position.permissions, position) : null
       if (error !== null) return errorResult({ error })
-      const partition = this.#registry.require(this.#registry.keyOf(position.topicId, position.partition))
+      const partition = registry.require(registry.keyOf(position.topicId, position.partition))
       replica = partition.readableReplica(position.fromReplica) ?? partition.requireLeader()
       replica.checkEpoch(position.currentLeaderEpoch)
       bounds = replica.bounds
       const check = replica.checkPosition(position)
       if (position.keyFilter !== undefined) {
         const filtered = { partition, replica, filter: position.keyFilter, position }
-        if (check === null || this.#filteredReads.maySkipToLogStart(filtered)) {
-          const data = this.#filteredReads.fetch(filtered, limit)
+        if (check === null || this.filteredReads.maySkipToLogStart(filtered)) {
+          const data = this.filteredReads.fetch(filtered, limit)
           return data instanceof Promise
             ? data.catch((thrown: unknown) => failedRead(thrown, replica, bounds))
             : data
@@ -217,7 +182,7 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
       const { maxBytes, atLeastOneBatch } = limit
       const isolation = consumerBound(position.isolation)
       const request = { offset, isolation, maxBytes, atLeastOneBatch }
-      const source = unerased({ replica, partition, cpu: this.#environment.cpu, lookup: this.#erasures })
+      const source = unerased(replica, partition, this.#erasures)
       const read =
         position.isUnfiltered === true ? readSkippingEmptyBatches(source, request) : source.read(request)
       if (!(read instanceof Promise)) return this.#toData(replica, position, read)
@@ -244,7 +209,7 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
     const { batches, bounds, aborted, isRemote } = read
     const emptyResult =
       position.isUnfiltered === true
-        ? resultOfEmptyBatches(read, consumerBound(position.isolation), this.#environment.cpu)
+        ? resultOfEmptyBatches(read, consumerBound(position.isolation), this.#context.environment.cpu)
         : null
     if (emptyResult !== null) return emptyResult
     const mayHaveTransactions = isRemote === true || replica.log.transactions.isUsed
@@ -267,39 +232,21 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
   }
 
   #toView(read: ReadResult, hiddenUntil?: Offset): PartitionData {
-    const { cpu } = this.#environment
-    const batches = toConsumerView(read, { cpu, readBuffers: this.#readBuffers, hiddenUntil })
+    const { cpu } = this.#context.environment
+    const batches = toConsumerView(read, {
+      cpu,
+      readBuffers: this.#context.directory.readBuffers,
+      hiddenUntil,
+    })
     return { ...dataResult({ ...read, batches }), storedBytes: totalBytes(read.batches) }
   }
 
-  isCaughtUp(position: ConsumerPosition): boolean {
-    const { fetchOffset, currentLeaderEpoch, permissions } = position
-    const leader = this.#find(position)?.readableReplica(false) ?? null
-    return (
-      leader !== null &&
-      fetchOffset === leader.highWatermark &&
-      currentLeaderEpoch === leader.leaderEpoch &&
-      leader.checkPosition(position) === null &&
-      (permissions === undefined || ACTIONS.fetch.check(permissions, position) === null)
-    )
-  }
-
-  hasRecordsToRead(position: ConsumerPosition): boolean {
+  hasMore(position: ConsumerPosition, { batches, batchesBytes, bounds }: PartitionData): boolean {
     const { fetchOffset, isolation } = position
-    const replica = this.servingRole(position)
+    if (batchesBytes > 0) return offsetAfter(batches) < bounds[consumerBound(isolation)]
+    const replica = this.#servingReplica(position)
     if (replica === null || fetchOffset >= replica.highWatermark) return false
     return fetchOffset < replica.bounds[consumerBound(isolation)]
-  }
-
-  hasMoreAfter({ batches, bounds }: PartitionData, { isolation }: ConsumerPosition): boolean {
-    return offsetAfter(batches) < bounds[consumerBound(isolation)]
-  }
-
-  /** The position that follows the batches of `data`; null if more records are readable already. */
-  positionAfter(data: PartitionData, position: ConsumerPosition): ConsumerPosition | null {
-    if (this.hasMoreAfter(data, position)) return null
-    const last = lastBatchOf(data.batches)
-    return { ...position, fetchOffset: nextOffsetOf(last, 0), lastFetchedEpoch: leaderEpochOf(last, 0) }
   }
 
   /**
@@ -307,33 +254,45 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
    * adds the real one as `unstableEndOffset`, and describes that transaction.
    */
   toResponse(
-    data: PartitionData,
     position: ConsumerPosition,
+    data: PartitionData,
   ): PartitionResponse & ResponseOf<typeof fetch>['partitions'][number] {
+    this.#count(position, data)
     const { bounds, error } = data
     const response = toPartitionResponse(
       error === null ? data : { ...data, error: toConsumerWireError(error) },
     )
     const endOffset = bounds[consumerBound(position.isolation)]
     if (endOffset >= bounds.highWatermark || position.isUnfiltered === true) return response
-    const log = this.servingRole(position)?.log
-    const openTransaction = log && blockingTransaction(log, bounds, this.#environment.clock.wallMs())
+    const log = this.#servingReplica(position)?.log
+    const openTransaction = log && blockingTransaction(log, bounds, this.#context.environment.clock.wallMs())
     return { ...response, highWatermark: endOffset, unstableEndOffset: bounds.highWatermark, openTransaction }
   }
 
-  onPayload(payload: readonly Uint8Array[], response: PendingResponse): void {
-    recycleWhenSent(this.#readBuffers, payload, response)
-  }
-
-  onResponse(position: ConsumerPosition, { error, batches, batchesBytes }: PartitionData): void {
+  #count(position: ConsumerPosition, { error, batches, batchesBytes }: PartitionData): void {
     // Requests for partitions that are not hosted here must not create counters.
     if (this.#find(position) === null) return
-    const counters = this.#counters.topic(position.topicId)
+    const counters = this.#context.counters.topic(position.topicId)
     counters.fetchRequests++
     if (position.keyFilter !== undefined) counters.filteredFetchRequests++
     counters.messagesOut += countRecords(batches)
     counters.bytesOut += batchesBytes
     if (error !== null) counters.failedFetchRequests++
+  }
+
+  positionAfter(position: ConsumerPosition, data: PartitionData): ConsumerPosition | null {
+    if (this.hasMore(position, data)) return null
+    const last = lastBatchOf(data.batches)
+    return { ...position, fetchOffset: nextOffsetOf(last, 0), lastFetchedEpoch: leaderEpochOf(last, 0) }
+  }
+
+  #find({ topicId, partition }: ConsumerPosition): Partition | null {
+    const { registry } = this.#context
+    return registry.find(registry.keyOf(topicId, partition))
+  }
+
+  #servingReplica(position: ConsumerPosition): ReadableReplica | null {
+    return this.#find(position)?.readableReplica(position.fromReplica) ?? null
   }
 }
 
@@ -352,34 +311,6 @@ function failedRead(
   return isStoreUnavailable(thrown) ? { ...result, mustCompleteNow: false } : result
 }
 
-/**
- * Finds the end of the hidden offsets that directly follow a read; undefined if it is unknown or in another leader epoch.
- *
- * A client that sends no `isolation` is from before transactions, and never delivers an empty batch. Its loops notice the end of the log
- * only if the last batch with records covers the hidden offsets after it, even those that did not fit into the read.
- */
-async function endOfHiddenOffsetsAfter(
-  replica: ReadableReplica,
-  { batches, bounds }: ReadResult,
-): Promise<Offset | undefined> {
-  const fromOffset = offsetAfter(batches)
-  try {
-    const { runEndOffset } = await scanHiddenOffsets(replica, {
-      isolation: 'lastStableOffset',
-      fromOffset,
-      endOffset: bounds.lastStableOffset,
-      maxBytes: HIDDEN_SCAN_MAX_BYTES,
-      maxBytesWithRecord: 0,
-    })
-    const { epochs } = replica.log
-    return epochs.epochAt(runEndOffset - 1) === epochs.epochAt(fromOffset - 1) ? runEndOffset : undefined
-  } catch (thrown) {
-    // The batches already read are valid. The next fetch reports the error.
-    if (thrown instanceof VltavaError && thrown !== replica.remoteReads?.wouldWait) return undefined
-    throw thrown
-  }
-}
-
 export const fetchPolicy: Policy<typeof fetch> = policy(
   ACTIONS.fetch,
   ({ body: { keys, partitions }, permissions, serve }) => {
@@ -391,3 +322,88 @@ export const fetchPolicy: Policy<typeof fetch> = policy(
     })
   },
 )
+
+/** Each connection may always park one fetch with up to this many partitions, which needs less memory than the connection. */
+const SMALL_FETCH_PARTITIONS_MAX = 16
+/** The longest delay of a Kafka client's next request, after a fetch that could not wait. It is Kafka's default of fetch.max.wait.ms. */
+const POLL_DELAY_MAX_MS = 500
+const MEMORY_EXHAUSTED_REASON =
+  'Fetches return without waiting for records, so readers poll and get them later. Add brokers, or give them more memory.'
+
+/**
+ * The memory budget for consumer fetches that have no fetch session, and are parked, which means that they wait for records. Each holds a
+ * few objects per partition, so their memory grows with consumers times partitions.
+ */
+class WaitingFetches {
+  readonly #handler: FetchHandler<Request, ConsumerPosition>
+  readonly #limitBytes: number
+  readonly #warningLog: RateLimitedLog
+  readonly #waitingCountByConnection = new WeakMap<FetchConnection, number>()
+  #usedBytes = 0
+
+  constructor(environment: BrokerEnvironment, handler: FetchHandler<Request, ConsumerPosition>) {
+    this.#handler = handler
+    this.#limitBytes = budgetBytes('waiting_fetches', environment.process.memoryMaxBytes)
+    this.#warningLog = new RateLimitedLog(environment)
+  }
+
+  get memory(): MemoryUse {
+    return { usedBytes: this.#usedBytes, limitBytes: this.#limitBytes }
+  }
+
+  /** Passes a fetch to the handler, and charges it while it is parked. Over the budget, it returns at once with the available records. */
+  serve(
+    request: Request,
+    connection: FetchConnection,
+    pending: PendingResponse | undefined,
+  ): FetchResult | Promise<FetchResult> {
+    // Fetches in an existing session are exempt. A request for a new session is charged, because it is served without one if the
+    // session cache is full.
+    if ((request.session?.epoch ?? 0) > 0) return this.#handler.handle(request, connection, pending)
+    const partitions = request.partitions.length
+    const keysBytes = request.keys === undefined ? 0 : memoryOfKeys(request.keys, partitions)
+    const contentBytes = partitions * MEMORY_BYTES_PER_ITEM.waitingPartition + keysBytes
+    const isExempt =
+      contentBytes <= SMALL_FETCH_PARTITIONS_MAX * MEMORY_BYTES_PER_ITEM.waitingPartition &&
+      !this.#waitingCountByConnection.get(connection)
+    const mayWait = isExempt || this.#usedBytes < this.#limitBytes
+    if (!mayWait)
+      this.#warningLog.warn('memory-budget-exhausted', {
+        budget: 'waiting_fetches',
+        reason: MEMORY_EXHAUSTED_REASON,
+      })
+    const response = this.#handler.handle(
+      mayWait ? request : { ...request, minBytes: 0 },
+      connection,
+      pending,
+    )
+    if (!(response instanceof Promise)) {
+      // Kafka's clients would fetch again at once. So delay their next request: delaying this response would use the very memory that is
+      // lacking.
+      if (
+        !mayWait &&
+        request.minBytes > 0 &&
+        response.payload.length === 0 &&
+        response.body.sessionId === null
+      )
+        connection.delayNextRequest?.(Math.min(request.maxWaitMs, POLL_DELAY_MAX_MS))
+      return response
+    }
+    const count = (change: 1 | -1): void => {
+      this.#usedBytes += change * (MEMORY_BYTES_PER_ITEM.waitingFetch + contentBytes)
+      this.#waitingCountByConnection.set(
+        connection,
+        (this.#waitingCountByConnection.get(connection) ?? 0) + change,
+      )
+    }
+    const release = (): void => count(-1)
+    count(1)
+    response.then(release, release)
+    return response
+  }
+}
+
+/** A filter holds each key as bytes and as a string. */
+function memoryOfKeys(keys: readonly Uint8Array[], partitions: number): number {
+  return keys.reduce((sum, { length }) => sum + 2 * length + partitions * MEMORY_BYTES_PER_ITEM.waitingKey, 0)
+}

@@ -1,134 +1,143 @@
-// The fetch path of consumers and followers, in both protocols. The methods below are in the order of its steps:
+// The way of a fetch, for consumers and followers, in both protocols. A request arrives from native-handlers.ts or Kafka's listener at
+// consumer-fetch.ts or follower-fetch.ts. Each of those is the `FetchStrategy` of its kind of fetcher, and passes the request to
+// `FetchHandler.handle`. This file then runs the steps, and its methods are in their order:
 //
-// 1. Resolve the request, and its session if it has one, to the fetch positions of its partitions.
-// 2. Read the partitions within the response budget. If the budget has no memory, wait for some. A session whose partitions
-//    are all caught up skips this step.
-// 3. If there is too little data, park, and read again after partitions change, until `maxWaitMs` is over.
-// 4. Build the response.
-// 5. If the request has granted a window, repeat steps 2 to 4 and push the results, until the next request arrives.
+// 1. Find the request's session, which remembers its partitions and knows which of them have changed (fetch-sessions.ts).
+// 2. Reserve memory for the response (response-memory-budget.ts), and read each partition. The strategy finds it
+//    (partition/partition-registry.ts), takes its replica (partition/partition.ts, leader-role.ts) and reads the log
+//    (partition/replica-read.ts). A session whose partitions are all caught up skips this step.
+// 3. If there is too little data, *park*: wait as in Kafka's purgatory (partition/delayed-requests.ts), and repeat step 2 after partitions
+//    change, until `maxWaitMs` is over.
+// 4. Build the response from the results of the reads (fetch-data.ts).
+// 5. A distant fetcher can grant a *window*, a number of bytes that the broker may send before its next request. Repeat steps 2 to 4 for
+//    such further responses, called *pushes*.
 //
-// These are not async functions: a fetch served from memory completes synchronously, and memory that the budget grants must be
-// taken within its callback.
-//
-// To park is to wait at the broker, as in Kafka's purgatory. The budget limits the memory of all responses that are not sent yet. A window
-// is a number of bytes that a distant fetcher allows the broker to send before its next request, and a push is such a further response. The
-// `strategy` has the steps in which the fetches of consumers and followers differ, such as reading one partition.
+// These are not async functions: a fetch served from memory completes synchronously, and memory that the budget grants must be taken within
+// its callback.
+
 import { totalBytes } from '../../base/bytes.ts'
-import type { Clock } from '../../base/clock.ts'
 import { pendingUpdates, type SessionPartition } from '../../core/replication/fetch-session.ts'
 import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
 import type { PendingResponse } from '../../io/net/pending-response.ts'
 import type { SendPush } from '../../io/net/router.ts'
+import type { ReadBuffers } from '../../io/storage/segment/read-buffers.ts'
 import { READ_MIN_BYTES } from '../../io/storage/segment/segment-reader.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { TopicPartition } from '../../model/ids.ts'
+import type { Offset } from '../../model/ids.ts'
+import type { BrokerContext } from '../cluster/broker-context.ts'
 import { DelayedFetch } from '../partition/delayed-requests.ts'
+import type { ReadLimit } from '../partition/replica-read.ts'
+import type { FetchRequest, FetchResult, PartitionData, PartitionResponse } from './fetch-data.ts'
 import {
   type BrokerFetchSession,
-  type FetchContext,
+  type FetchPartitions,
   FetchSessions,
-  SessionlessFetchContext,
+  SessionlessPartitions,
 } from './fetch-sessions.ts'
-import type { FetchRequest, FetchStrategy, HighWatermarkUpdate, ReadPosition } from './fetch-strategy.ts'
-import { type PartitionData, type PartitionResponse, toPartitionResponse } from './partition-data.ts'
-import { ReaderMemoryPriority } from './reader-memory-priority.ts'
-import type { FetchConnection, ReadPriority, ResponseMemoryBudget } from './response-memory-budget.ts'
-import { type ResponseMemoryReservation, retainedBytes } from './response-memory-reservation.ts'
+import {
+  type FetchConnection,
+  ReaderMemoryPriority,
+  type ReadPriority,
+  type ResponseMemoryBudget,
+  type ResponseMemoryReservation,
+  retainedBytes,
+} from './response-memory-budget.ts'
 
-export interface FetchResult {
-  readonly body: {
-    readonly sessionId: number | null
-    readonly about: readonly TopicPartition[]
-    readonly partitions: readonly PartitionResponse[]
-    readonly windowStands?: boolean
-  }
-  readonly payload: readonly Uint8Array[]
-  /** The record batches and log offsets of each partition in `body`. */
-  readonly data: readonly PartitionData[]
-  /** The bytes that were searched for this response. They are not sent, but the quota counts them if they exceed the payload. */
-  readonly scannedBytes?: number
-  /** Sends the pushes of this request. It is called once the first response is sent, and the pushes end when it resolves. */
-  readonly push?: (send: SendPush<FetchResult>) => Promise<void>
+/** What a fetcher asks of one partition. A session keeps it between requests. */
+interface ReadPosition {
+  readonly maxBytes: number
 }
 
-export interface FetchHandlerOptions<Request extends FetchRequest, Position, Connection> {
-  readonly clock: Clock
-  readonly strategy: FetchStrategy<Request, Position, Connection>
+/** The points at which the fetches of consumers and followers differ, in the order of the steps. */
+export interface FetchStrategy<Request extends FetchRequest, Position> {
+  readonly fetcher: 'consumer' | 'follower'
+  /** Adds a position for each partition that the request lists. It is called once, however long the fetch then waits. */
+  addPartitions(request: Request, partitions: FetchPartitions<Position>): void
+  /** A cheap check that `read` would return no records, no error and nothing else that completes a fetch. False if in doubt. */
+  isCaughtUp(position: Position): boolean
+  read(position: Position, limit: ReadLimit): PartitionData | Promise<PartitionData>
+  /** Whether the read that returned `data` has left readable records. */
+  hasMore(position: Position, data: PartitionData): boolean
+  /** Builds the partition's part of a response that is about to be sent, and counts it. */
+  toResponse(position: Position, data: PartitionData): PartitionResponse
+  /**
+   * The position from which the broker may push the next response after these batches. It is null if the fetcher must first send a new
+   * fetch offset for the partition, as when the batches end before the readable records do.
+   */
+  positionAfter(position: Position, data: PartitionData): (Position & { readonly fetchOffset: Offset }) | null
+
+  // Only followers have the rest.
+  /** Overrides the fetcher's priority for response memory, unless it returns null. */
+  memoryPriorityOf?(request: Request): ReadPriority | null
+  /** Whether the notification of the partition's high watermark may wait briefly for a response to carry it. */
+  canDelayHighWatermark?(position: Position): boolean
+  /** Sends new high watermarks without completing the parked fetch. */
+  sendHighWatermarks?(request: Request, updates: readonly HighWatermarkUpdate<Position>[]): void
+}
+
+export interface HighWatermarkUpdate<Position> {
+  readonly position: Position
+  readonly highWatermark: number
+}
+
+export class FetchHandler<Request extends FetchRequest, Position extends ReadPosition> {
+  readonly context: BrokerContext
   readonly budget: ResponseMemoryBudget
-  readonly servesFollowers: boolean
-  readonly sessionsMaxBytes: number
-  readonly onPush?: () => void
-}
-
-export class FetchHandler<
-  Request extends FetchRequest,
-  Position extends ReadPosition,
-  Connection extends FetchConnection = FetchConnection,
-> {
+  readonly strategy: FetchStrategy<Request, Position>
   readonly sessions: FetchSessions<Position>
-  readonly #options: FetchHandlerOptions<Request, Position, Connection>
-  readonly #memoryPriorityByConnection = new WeakMap<Connection, ReaderMemoryPriority>()
+  readonly #memoryPriorityByConnection = new WeakMap<FetchConnection, ReaderMemoryPriority>()
 
-  constructor(options: FetchHandlerOptions<Request, Position, Connection>) {
-    this.#options = options
-    const { clock, strategy, servesFollowers, sessionsMaxBytes } = options
-    this.sessions = new FetchSessions({
-      clock,
-      memoryLimitBytes: sessionsMaxBytes,
-      servesFollowers,
-      isCaughtUp: (position) => strategy.isCaughtUp?.(position) === true,
-      canDelayHighWatermark: (position) => strategy.canDelayHighWatermark?.(position) === true,
-    })
+  constructor(
+    context: BrokerContext,
+    budget: ResponseMemoryBudget,
+    strategy: FetchStrategy<Request, Position>,
+    sessionsMaxBytes: number,
+  ) {
+    this.context = context
+    this.budget = budget
+    this.strategy = strategy
+    this.sessions = new FetchSessions(context.environment.clock, strategy, sessionsMaxBytes)
   }
 
   /**
+   * Step 1. The requests of a session are served one at a time.
    * @param response the batches count against the memory budget until it is sent; if it is null, until the fetch completes
    * @throws VltavaError FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH, INVALID_REQUEST, CONNECTION_LOST
    */
   handle(
     request: Request,
-    connection: Connection,
+    connection: FetchConnection,
     response: PendingResponse | null = null,
   ): FetchResult | Promise<FetchResult> {
-    const { clock, strategy, servesFollowers } = this.#options
+    const { clock } = this.context.environment
     const session = this.sessions.resolve(request, connection)
     if (session === null) {
-      const priority =
-        this.#memoryPriorityByConnection.get(connection) ?? new ReaderMemoryPriority(servesFollowers)
-      this.#memoryPriorityByConnection.set(connection, priority)
-      const context = new SessionlessFetchContext<Position>(priority)
-      for (const partition of request.partitions) {
-        const position = strategy.createReadPosition(partition, request, connection)
-        context.add(partition, position, strategy.waitListsFor(position))
-      }
-      const call = { request, connection, response, context, closeSource: connection, window: null }
-      return new FetchOperation(this.#options, call, clock.monotonicMs()).run()
+      const partitions = new SessionlessPartitions<Position>(this.#memoryPriorityOf(connection))
+      this.strategy.addPartitions(request, partitions)
+      const call = { request, connection, response, partitions, session, requestNumber: null }
+      return new FetchOperation(this, call, clock.monotonicMs()).run()
     }
     const arrivedAtMs = clock.monotonicMs()
-    const hasWindow = (request.windowBytes ?? 0) > 0
-    const requestNumber = session.window.onRequest(
-      hasWindow ? (request.fetchesInFlight ?? 0) : null,
-      arrivedAtMs,
-      request.heldMs,
-    )
+    const fetchesInFlight = (request.windowBytes ?? 0) > 0 ? (request.fetchesInFlight ?? 0) : null
+    const requestNumber = session.window.onRequest(fetchesInFlight, arrivedAtMs, request.heldMs)
     const isQueued = session.isServing
     return session.enqueue(() => {
       const nowMs = isQueued ? clock.monotonicMs() : arrivedAtMs
       session.beginRequest(request, nowMs)
-      for (const partition of request.partitions) {
-        const position = strategy.createReadPosition(partition, request, connection)
-        session.update(partition, position, strategy.servingRole(position), strategy.waitListsFor(position))
-      }
-      // A request need not list a partition whose position is unchanged. By leaving out a partition that has changed at the broker, the
-      // fetcher confirms that its position there is still the same.
-      for (const { request: position } of session.takeChangedNotInRequest())
-        strategy.confirm?.(position, request)
+      this.strategy.addPartitions(request, session)
       const bounded = withoutPushedBytes(request, session.window.pushedBytes)
       session.window.pushedBytes = 0
-      const window = { session, requestNumber }
-      const call = { request: bounded, connection, response, context: session, closeSource: session, window }
-      return new FetchOperation(this.#options, call, nowMs).run()
+      const call = { request: bounded, connection, response, partitions: session, session, requestNumber }
+      return new FetchOperation(this, call, nowMs).run()
     })
+  }
+
+  #memoryPriorityOf(connection: FetchConnection): ReaderMemoryPriority {
+    const priority =
+      this.#memoryPriorityByConnection.get(connection) ??
+      new ReaderMemoryPriority(this.strategy.fetcher === 'follower')
+    this.#memoryPriorityByConnection.set(connection, priority)
+    return priority
   }
 }
 
@@ -136,36 +145,26 @@ export class FetchHandler<
  * Reduces `maxBytes` by the bytes that were pushed since the last response. The fetcher sent the request before those pushes arrived, so
  * they take a part of the buffer space that it has reserved.
  */
-function withoutPushedBytes(request: FetchRequest, pushedBytes: number): FetchRequest {
+function withoutPushedBytes<Request extends FetchRequest>(request: Request, pushedBytes: number): Request {
   if (pushedBytes === 0 || request.maxBytes === 0) return request
   return { ...request, maxBytes: Math.max(1, request.maxBytes - pushedBytes) }
 }
 
-interface CallWindow<Position> {
-  readonly session: BrokerFetchSession<Position>
-  /** The number that `FetchWindow.onRequest` gave the request; null for a push. */
-  readonly requestNumber: number | null
-}
-
-interface FetchCall<Position, Connection> {
-  readonly request: FetchRequest
-  readonly connection: Connection
+interface FetchCall<Request, Position> {
+  readonly request: Request
+  readonly connection: FetchConnection
   readonly response: PendingResponse | null
-  /**
-   * The partitions to read: the session, or else those of this one request. It `mustComplete` once the session has ended, or another
-   * request of the session is waiting.
-   */
-  readonly context: FetchContext<Position>
-  /** Reports the end of the connection to a parked fetch. */
-  readonly closeSource: Pick<FetchConnection, 'onClose'>
-  /** null without a session. */
-  readonly window: CallWindow<Position> | null
+  /** The partitions to read: the session, or else those of this one request. */
+  readonly partitions: FetchPartitions<Position>
+  readonly session: BrokerFetchSession<Position> | null
+  /** The number that `FetchWindow.onRequest` gave the request; null for a push, and without a session. */
+  readonly requestNumber: number | null
 }
 
 /** The outcome of reading the partitions once. The caller must release its memory reservation or send it as the response. */
 interface ReadAttempt<Position> {
   /** The partitions to include in the response, and the data of each. */
-  readonly partitions: readonly SessionPartition<Position>[]
+  readonly included: readonly SessionPartition<Position>[]
   readonly data: readonly PartitionData[]
   readonly reservation: ResponseMemoryReservation
   /** Whether the fetch can complete: it has `minBytes`, or a result that must not wait, such as an error. */
@@ -175,31 +174,24 @@ interface ReadAttempt<Position> {
   readonly lacksMemory: boolean
 }
 
-class FetchOperation<
-  Request extends FetchRequest,
-  Position extends ReadPosition,
-  Connection extends FetchConnection,
-> {
-  readonly #options: FetchHandlerOptions<Request, Position, Connection>
-  readonly #call: FetchCall<Position, Connection>
+/** One request or push, from its first read to its response. */
+class FetchOperation<Request extends FetchRequest, Position extends ReadPosition> {
+  readonly #handler: FetchHandler<Request, Position>
+  readonly #call: FetchCall<Request, Position>
   readonly #deadlineMs: number
   #isReading = false
   #wasWokenDuringRead = false
 
-  constructor(
-    options: FetchHandlerOptions<Request, Position, Connection>,
-    call: FetchCall<Position, Connection>,
-    nowMs: number,
-  ) {
-    this.#options = options
+  constructor(handler: FetchHandler<Request, Position>, call: FetchCall<Request, Position>, nowMs: number) {
+    this.#handler = handler
     this.#call = call
     this.#deadlineMs = nowMs + call.request.maxWaitMs
   }
 
   run(): FetchResult | Promise<FetchResult> {
-    const { request, context } = this.#call
-    if (request.minBytes > 0 && context.canParkUnread()) {
-      context.memoryPriority.markCaughtUp()
+    const { request, partitions } = this.#call
+    if (request.minBytes > 0 && partitions.canParkUnread()) {
+      partitions.memoryPriority.markCaughtUp()
       return this.#park(true)
     }
     const first = this.#read()
@@ -208,58 +200,40 @@ class FetchOperation<
       : this.#respondOrPark(first, true)
   }
 
-  /**
-   * Responds if the read has found enough, and otherwise parks the fetch. `isJustChecked` is false after a file read, during which a
-   * partition may have changed.
-   */
-  #respondOrPark(attempt: ReadAttempt<Position>, isJustChecked: boolean): FetchResult | Promise<FetchResult> {
-    // A fetch with no hosted partition to wait on could never be woken, so respond now.
-    if (attempt.isSatisfied || this.#call.context.waitLists.length === 0) return this.#respond(attempt)
-    attempt.reservation.release()
-    return this.#park(isJustChecked)
-  }
+  // Step 2: read.
 
-  #park(isJustChecked: boolean): Promise<FetchResult> {
-    const { request, closeSource: connection, context } = this.#call
-    const { waitLists } = context
-    const { clock } = this.#options
-    const options = { clock, connection, maxWaitMs: request.maxWaitMs, waitLists, isJustChecked }
-    return new DelayedFetch<FetchResult>(options, (delayed) => this.#tryComplete(delayed)).result
-  }
-
+  /** Reads the partitions. If the budget has no memory for their records, it waits for some. */
   #read(): ReadAttempt<Position> | Promise<ReadAttempt<Position>> {
     const attempt = this.#readPartitions()
-    if (attempt instanceof Promise || !attempt.lacksMemory || this.#call.context.mustComplete) return attempt
+    if (attempt instanceof Promise || !attempt.lacksMemory || this.#call.partitions.mustComplete)
+      return attempt
     // With an error to report, wait only briefly for memory. Without any wait, a failing partition would starve the others.
-    const timeoutMs = attempt.isSatisfied ? 0 : this.#deadlineMs - this.#options.clock.monotonicMs()
+    const timeoutMs = attempt.isSatisfied
+      ? 0
+      : this.#deadlineMs - this.#handler.context.environment.clock.monotonicMs()
     return this.#readWhenMemoryIsFree(timeoutMs)
   }
 
-  get #memoryPriority(): ReadPriority {
-    const { connection, context } = this.#call
-    return this.#options.strategy.memoryPriorityOf?.(connection) ?? context.memoryPriority.current
-  }
-
   #readPartitions(): ReadAttempt<Position> | Promise<ReadAttempt<Position>> {
-    const { budget, strategy } = this.#options
-    const { request, connection, context } = this.#call
+    const { budget, strategy } = this.#handler
+    const { request, connection, partitions, session } = this.#call
     const reservation = budget.reserve(connection, this.#memoryPriority, request.maxBytes)
-    const partitions: SessionPartition<Position>[] = []
+    const taken: SessionPartition<Position>[] = []
     const reads: (PartitionData | Promise<PartitionData>)[] = []
     let bytesLeft = request.maxBytes
     let cacheBytes = 0
     let fileBytes = 0
-    // `context.id` is the session's id. A response without a session must cover every partition of the request.
-    const mayOmitPartitions = context.id !== null && request.reportsAllPartitions !== true
+    // A response without a session must cover every partition of the request.
+    const mayOmitPartitions = session !== null && request.reportsAllPartitions !== true
     let isPartial = false
     while (!isPartial) {
-      const partition = context.takePartition(partitions.length)
+      const partition = partitions.takePartition(taken.length)
       if (partition === null) break
       const reservedBytesLeft = reservation.maxBytes - cacheBytes - fileBytes
       const maxBytes = Math.min(bytesLeft, reservedBytesLeft, partition.request.maxBytes)
       const atLeastOneBatch = bytesLeft === request.maxBytes
       const read = strategy.read(partition.request, { maxBytes, atLeastOneBatch })
-      partitions.push(partition)
+      taken.push(partition)
       reads.push(read)
       // The size of a file read is not known until it completes, so assume that it returns `maxBytes`.
       bytesLeft -= read instanceof Promise ? maxBytes : (read.storedBytes ?? read.batchesBytes)
@@ -271,14 +245,14 @@ class FetchOperation<
     }
     if (fileBytes === 0) {
       reservation.resize(cacheBytes)
-      return this.#buildReadAttempt(partitions, reads as PartitionData[], reservation, isPartial)
+      return this.#buildReadAttempt(taken, reads as PartitionData[], reservation, isPartial)
     }
     reservation.resizeForFileRead(cacheBytes + fileBytes)
     return Promise.all(reads.map((read) => Promise.resolve(read))).then(
       (results) => {
         const fromFiles = results.flatMap(({ batches }, i) => (reads[i] instanceof Promise ? batches : []))
         reservation.resize(cacheBytes + retainedBytes(fromFiles, 'file'))
-        return this.#buildReadAttempt(partitions, results, reservation, isPartial)
+        return this.#buildReadAttempt(taken, results, reservation, isPartial)
       },
       (error: unknown) => {
         reservation.release()
@@ -294,12 +268,12 @@ class FetchOperation<
     reservation: ResponseMemoryReservation,
     isPartial: boolean,
   ): ReadAttempt<Position> {
-    const { strategy } = this.#options
-    const { request, context } = this.#call
-    const partitions: SessionPartition<Position>[] = []
+    const { strategy } = this.#handler
+    const { request, partitions } = this.#call
+    const included: SessionPartition<Position>[] = []
     const data: PartitionData[] = []
     const unread: SessionPartition<Position>[] = []
-    let isSatisfied = context.mustComplete
+    let isSatisfied = partitions.mustComplete
     let hasUnreadRecords = isPartial
     let bytes = 0
     for (let i = 0; i < read.length; i++) {
@@ -311,9 +285,9 @@ class FetchOperation<
       // watermark or arrival mark, or has had no response since a request last listed it.
       if (needsNewFetchOffset(result)) {
         isSatisfied ||= result.mustCompleteNow
-        hasUnreadRecords ||= result.batchesBytes > 0 && strategy.hasMoreAfter?.(result, position) === true
+        hasUnreadRecords ||= result.batchesBytes > 0 && strategy.hasMore(position, result)
       } else {
-        if (strategy.hasRecordsToRead(position)) {
+        if (strategy.hasMore(position, result)) {
           unread.push(partition)
           hasUnreadRecords ||= position.maxBytes > 0
         }
@@ -321,18 +295,18 @@ class FetchOperation<
         if (!mustRespond && !isHighWatermarkNew && !result.hasNews) continue
         isSatisfied ||= result.hasNews === true || (mustRespond && result.mustCompleteNow)
       }
-      partitions.push(partition)
+      included.push(partition)
       data.push(result)
       bytes += result.storedBytes ?? result.batchesBytes
     }
-    if (!hasUnreadRecords) context.memoryPriority.markCaughtUp()
+    if (!hasUnreadRecords) partitions.memoryPriority.markCaughtUp()
     // Waiting for `minBytes` is pointless when the memory budget has capped the response.
     const isCapped = hasUnreadRecords && reservation.maxBytes < request.maxBytes
     isSatisfied ||= bytes >= request.minBytes || (isCapped && bytes > 0)
     const lacksMemory = isCapped && reservation.maxBytes === 0
     // If this attempt becomes the response, only the records that it leaves out need another read.
-    context.requeue(isSatisfied && !lacksMemory ? unread : this.#notifyHighWatermarks(read, results))
-    return { partitions, data, reservation, isSatisfied, hasUnreadRecords, lacksMemory }
+    partitions.requeue(isSatisfied && !lacksMemory ? unread : this.#notifyHighWatermarks(read, results))
+    return { included, data, reservation, isSatisfied, hasUnreadRecords, lacksMemory }
   }
 
   /** For a fetch that keeps waiting: sends the high watermarks that are due, and returns the partitions with more to report. */
@@ -340,8 +314,8 @@ class FetchOperation<
     read: readonly SessionPartition<Position>[],
     results: readonly PartitionData[],
   ): readonly SessionPartition<Position>[] {
-    const { strategy } = this.#options
-    const { connection, context } = this.#call
+    const { strategy } = this.#handler
+    const { request, partitions } = this.#call
     const canNotify = strategy.sendHighWatermarks !== undefined
     const unreported: SessionPartition<Position>[] = []
     const updates: HighWatermarkUpdate<Position>[] = []
@@ -353,26 +327,26 @@ class FetchOperation<
       const { mustRespond, isHighWatermarkNew } = pendingUpdates(partition, result.bounds)
       const needsNewPosition = needsNewFetchOffset(result)
       const isNotified =
-        canNotify && isHighWatermarkNew && !needsNewPosition && !context.delayHighWatermark(partition)
+        canNotify && isHighWatermarkNew && !needsNewPosition && !partitions.delayHighWatermark(partition)
       if (isNotified) {
         const { highWatermark } = result.bounds
         updates.push({ position, highWatermark })
-        context.highWatermarkSent(partition, highWatermark)
+        partitions.highWatermarkSent(partition, highWatermark)
       }
       const mustReport = needsNewPosition || mustRespond || (isHighWatermarkNew && !isNotified)
-      if (mustReport || result.hasNews || strategy.hasRecordsToRead(position)) unreported.push(partition)
+      if (mustReport || result.hasNews || strategy.hasMore(position, result)) unreported.push(partition)
     }
-    if (updates.length > 0) strategy.sendHighWatermarks?.(updates, connection)
+    if (updates.length > 0) strategy.sendHighWatermarks?.(request, updates)
     return unreported
   }
 
   /** Waits for response memory, and then reads. If no memory is freed in time, the fetch completes without records. */
   #readWhenMemoryIsFree(timeoutMs: number): Promise<ReadAttempt<Position>> {
-    const { connection, context } = this.#call
-    const waitLists = context.id === null ? [] : context.waitLists
+    const { connection, partitions, session } = this.#call
+    const waitLists = session?.waitLists ?? []
     const priority = this.#memoryPriority
     return new Promise((resolve, reject) => {
-      const endWait = this.#options.budget.wait(connection, { priority, timeoutMs }, () => {
+      const endWait = this.#handler.budget.wait(connection, { priority, timeoutMs }, () => {
         for (const waitList of waitLists) waitList.remove(waiter)
         try {
           if (!connection.isOpen) throw new VltavaError('CONNECTION_LOST', 'The reader has gone.')
@@ -387,11 +361,41 @@ class FetchOperation<
       // The next request of the fetch session, for example after a seek, ends the wait for memory.
       const waiter = {
         wake: (): void => {
-          if (context.mustComplete) endWait()
+          if (partitions.mustComplete) endWait()
         },
       }
       for (const waitList of waitLists) waitList.add(waiter)
     })
+  }
+
+  get #memoryPriority(): ReadPriority {
+    const { request, partitions } = this.#call
+    return this.#handler.strategy.memoryPriorityOf?.(request) ?? partitions.memoryPriority.current
+  }
+
+  // Step 3: wait.
+
+  /**
+   * Responds if the read has found enough, and otherwise parks the fetch. `isJustChecked` is false after a file read, during which a
+   * partition may have changed.
+   */
+  #respondOrPark(attempt: ReadAttempt<Position>, isJustChecked: boolean): FetchResult | Promise<FetchResult> {
+    // A fetch with no hosted partition to wait on could never be woken, so respond now.
+    if (attempt.isSatisfied || this.#call.partitions.waitLists.length === 0) return this.#respond(attempt)
+    attempt.reservation.release()
+    return this.#park(isJustChecked)
+  }
+
+  #park(isJustChecked: boolean): Promise<FetchResult> {
+    const { request, connection, partitions, session } = this.#call
+    const options = {
+      clock: this.#handler.context.environment.clock,
+      connection: session ?? connection,
+      maxWaitMs: request.maxWaitMs,
+      waitLists: partitions.waitLists,
+      isJustChecked,
+    }
+    return new DelayedFetch<FetchResult>(options, (delayed) => this.#tryComplete(delayed)).result
   }
 
   /** Reads again and completes the parked fetch if it can. Only one read is in flight at a time. */
@@ -421,11 +425,12 @@ class FetchOperation<
     if (this.#wasWokenDuringRead) delayed.tryNow()
   }
 
-  /** Steps 4 and 5: builds the response, and gives it a `push` function if the request has granted a window that is not used up. */
+  // Step 4: respond.
+
+  /** Builds the response, and gives it a `push` function if the request has granted a window that is not used up. */
   #respond(attempt: ReadAttempt<Position>): FetchResult {
-    const { request, window } = this.#call
-    if (window === null) return this.#buildResult(attempt, attempt.data)
-    const { session, requestNumber } = window
+    const { request, session, requestNumber } = this.#call
+    if (session === null) return this.#buildResult(attempt, attempt.data)
     // Pushes follow only the session's latest request, and only if the window `isUseful`, which means that the fetcher is distant.
     const mayPush = requestNumber !== null && session.window.onResponse(requestNumber)
     const windowBytes = Math.min(request.windowBytes ?? 0, request.maxBytes)
@@ -448,18 +453,41 @@ class FetchOperation<
     }
   }
 
+  #buildResult(
+    { included, reservation, hasUnreadRecords }: ReadAttempt<Position>,
+    data: readonly PartitionData[],
+  ): FetchResult {
+    const { strategy } = this.#handler
+    const { response, partitions, session } = this.#call
+    const payload: Uint8Array[] = []
+    for (let i = 0; i < data.length; i++) {
+      const { batches } = data[i]!
+      for (let j = 0; j < batches.length; j++) payload.push(batches[j]!)
+    }
+    reservation.releaseWhenSent(response)
+    if (response !== null) recycleWhenSent(this.#handler.context.directory.readBuffers, payload, response)
+    if (hasUnreadRecords && payload.length > 0) partitions.memoryPriority.recordLaggingResponse()
+    const responses = included.map((partition, i) => {
+      session?.onPartitionResponse(partition, data[i]!)
+      return strategy.toResponse(partition.request, data[i]!)
+    })
+    const about = session === null ? [] : included.map(({ target }) => target)
+    return { body: { sessionId: session?.id ?? null, about, partitions: responses }, payload, data }
+  }
+
+  // Step 5: push.
+
   /**
    * Moves the session's position past the batches of each partition that was read to its end, so that a push can continue there. The
    * returned data has `continuesAt` set for those partitions.
    */
   #advance(
     session: BrokerFetchSession<Position>,
-    { partitions, data }: ReadAttempt<Position>,
+    { included, data }: ReadAttempt<Position>,
   ): readonly PartitionData[] {
     return data.map((one, i) => {
-      const partition = partitions[i]!
-      const next =
-        one.batchesBytes > 0 ? this.#options.strategy.positionAfter?.(one, partition.request) : null
+      const partition = included[i]!
+      const next = one.batchesBytes > 0 ? this.#handler.strategy.positionAfter(partition.request, one) : null
       if (!next) return one
       session.advance(partition, next)
       return { ...one, continuesAt: next.fetchOffset }
@@ -475,15 +503,16 @@ class FetchOperation<
     send: SendPush<FetchResult>,
     { leftBytes, maxWaitMs }: { readonly leftBytes: number; readonly maxWaitMs: number },
   ): Promise<boolean> {
+    const { context, strategy } = this.#handler
     const request = { ...this.#call.request, maxBytes: leftBytes - session.window.pushedBytes, maxWaitMs }
     const read = async (response: PendingResponse): Promise<FetchResult | null> => {
-      const nowMs = this.#options.clock.monotonicMs()
+      const nowMs = context.environment.clock.monotonicMs()
       session.beginRead(request, nowMs)
-      const call = { ...this.#call, request, response, window: { session, requestNumber: null } }
-      const result = await new FetchOperation(this.#options, call, nowMs).run()
+      const call = { ...this.#call, request, response, requestNumber: null }
+      const result = await new FetchOperation(this.#handler, call, nowMs).run()
       session.window.pushedBytes += totalBytes(result.payload)
       if (result.data.length === 0) return null
-      this.#options.onPush?.()
+      context.counters.pushes[strategy.fetcher]++
       return result
     }
     const sendOrEndSession = (): Promise<boolean> =>
@@ -494,33 +523,15 @@ class FetchOperation<
       })
     return (await session.enqueue(sendOrEndSession)) && session.window.pushedBytes < leftBytes
   }
+}
 
-  #buildResult(
-    { partitions, reservation, hasUnreadRecords }: ReadAttempt<Position>,
-    data: readonly PartitionData[],
-  ): FetchResult {
-    const { strategy } = this.#options
-    const { response, context } = this.#call
-    const payload: Uint8Array[] = []
-    for (let i = 0; i < data.length; i++) {
-      const { batches } = data[i]!
-      for (let j = 0; j < batches.length; j++) payload.push(batches[j]!)
-    }
-    reservation.releaseWhenSent(response)
-    if (response !== null) strategy.onPayload?.(payload, response)
-    if (hasUnreadRecords && payload.length > 0) context.memoryPriority.recordLaggingResponse()
-    for (let i = 0; i < partitions.length; i++) {
-      context.onPartitionResponse(partitions[i]!, data[i]!)
-      strategy.onResponse(partitions[i]!.request, data[i]!)
-    }
-    const responses = data.map(
-      (one, i) => strategy.toResponse?.(one, partitions[i]!.request) ?? toPartitionResponse(one),
-    )
-    const about = context.id === null ? [] : partitions.map(({ target }) => target)
-    return {
-      body: { sessionId: context.id, about, partitions: responses },
-      payload,
-      data,
-    }
-  }
+/** Returns the buffers of file reads to their pool once the response is sent. The batches must have been read for this response alone. */
+function recycleWhenSent(
+  buffers: ReadBuffers,
+  batches: readonly Uint8Array[],
+  response: PendingResponse,
+): void {
+  // Only a socket copies the bytes and reports when it is done; other channels may pass the views on.
+  if (response.output.sendQueue && batches.some((view) => buffers.isRecyclable(view)))
+    response.whenSent(() => buffers.recycle(batches))
 }

@@ -1,12 +1,16 @@
-// The broker's state of fetch sessions (KIP-227): the position of a client in each partition, and which partitions changed.
+// The broker's state of fetch sessions (KIP-227): the position of a fetcher in each partition, and which partitions have changed.
 //
 // A fetch is *parked* while it waits for records. It is then in *wait lists*, whose fetches a partition wakes when it changes. A partition
-// of a session is *dirty* if it must be read again. A `Position` is what a consumer or a follower has requested of one partition. For a
-// follower, the news of a new high watermark can be delayed briefly, so that the next response carries it (ADR 79).
+// of a session is *dirty* if it must be read again. A `Position` is what a consumer or a follower has requested of one partition. A session
+// also times two things: the pushes to a distant fetcher (`FetchWindow`), and the news of high watermarks to a follower
+// (`HighWatermarkDelay`).
+
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Clock } from '../../base/clock.ts'
-import { FetchSession, type SessionPartition } from '../../core/replication/fetch-session.ts'
+import { FetchSession, PushPacing, type SessionPartition } from '../../core/replication/fetch-session.ts'
 import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
-import { STANDING_WINDOW_MS } from '../../formats/protocol/replica-fetch.ts'
+import { HIGH_WATERMARK_DELAY_MAX_MS, STANDING_WINDOW_MS } from '../../formats/protocol/replica-fetch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
 import {
@@ -16,20 +20,27 @@ import {
 } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'
 import { ParkedFetches, type PartitionWatcher } from '../partition/delayed-requests.ts'
-import type { FetchRequest } from './fetch-strategy.ts'
-import { FetchWindow } from './fetch-window.ts'
-import { HighWatermarkDelay } from './high-watermark-delay.ts'
-import type { PartitionData } from './partition-data.ts'
-import { ReaderMemoryPriority } from './reader-memory-priority.ts'
-import type { FetchConnection } from './response-memory-budget.ts'
+import type { FetchRequest, PartitionData } from './fetch-data.ts'
+import { type FetchConnection, ReaderMemoryPriority } from './response-memory-budget.ts'
 
 /** The partitions of a fetch: those that its request names, or those of its session that may have changed. */
-export interface FetchContext<Position> {
-  readonly id: number | null
+export interface FetchPartitions<Position> {
+  readonly isSession: boolean
   readonly memoryPriority: ReaderMemoryPriority
   readonly waitLists: readonly ParkedFetches[]
   /** Whether the fetch must complete now, because its session has ended or has another request waiting. */
   readonly mustComplete: boolean
+  /**
+   * Stores what a request asks of a partition.
+   * @param role the source of the records, compared only by identity. If it changes, a session reports the log's offsets again.
+   * @param waitLists the lists that wake a fetch when the partition changes
+   */
+  add(target: TopicPartition, position: Position, role: unknown, waitLists: readonly ParkedFetches[]): void
+  /**
+   * Call after `add` for all partitions of a request. Returns those that have changed since the session's previous request, and that this
+   * one does not list. By omitting them, the fetcher confirms that its position there is the same as before.
+   */
+  takeChangedNotInRequest(): readonly SessionPartition<Position>[]
   /** Whether the fetch can park without reading, because there is nothing to send now. May delay new high watermarks as a side effect. */
   canParkUnread(): boolean
   /**
@@ -42,29 +53,30 @@ export interface FetchContext<Position> {
   delayHighWatermark(partition: SessionPartition<Position>): boolean
   /** Records a high watermark that was sent to the client outside of a response. */
   highWatermarkSent(partition: SessionPartition<Position>, highWatermark: number): void
-  onPartitionResponse(partition: SessionPartition<Position>, data: PartitionData): void
 }
 
-export interface FetchSessionsOptions<Position> {
-  readonly clock: Clock
-  readonly memoryLimitBytes: number
-  readonly servesFollowers: boolean
-  /** Whether a fetcher at this position is known to have all records, so that a read of the partition would find none. */
-  readonly isCaughtUp: (position: Position) => boolean
-  readonly canDelayHighWatermark: (position: Position) => boolean
+/** What sessions need of a `FetchStrategy`. */
+interface SessionStrategy<Position> {
+  readonly fetcher: 'consumer' | 'follower'
+  isCaughtUp(position: Position): boolean
+  canDelayHighWatermark?(position: Position): boolean
 }
 
 /** The session cache. A session lives as long as its connection and is never evicted. */
 export class FetchSessions<Position> {
-  readonly #options: FetchSessionsOptions<Position>
+  readonly #clock: Clock
+  readonly #strategy: SessionStrategy<Position>
+  readonly #limitBytes: number
   readonly #sessionsByConnection = new Map<FetchConnection, Map<number, BrokerFetchSession<Position>>>()
   /** These are running totals, because after a failover thousands of sessions start at once and each checks the memory limit. */
   #sessionCount = 0
   #partitions = 0
   #reservedBytes = 0
 
-  constructor(options: FetchSessionsOptions<Position>) {
-    this.#options = options
+  constructor(clock: Clock, strategy: SessionStrategy<Position>, limitBytes: number) {
+    this.#clock = clock
+    this.#strategy = strategy
+    this.#limitBytes = limitBytes
   }
 
   get count(): number {
@@ -80,7 +92,7 @@ export class FetchSessions<Position> {
       this.#reservedBytes +
       this.#sessionCount * MEMORY_BYTES_PER_ITEM.session +
       this.#partitions * MEMORY_BYTES_PER_ITEM.sessionPartition
-    return { usedBytes, limitBytes: this.#options.memoryLimitBytes }
+    return { usedBytes, limitBytes: this.#limitBytes }
   }
 
   get parked(): number {
@@ -106,7 +118,7 @@ export class FetchSessions<Position> {
     this.close(connection, id)
     const isFull = (sessions?.size ?? 0) >= FETCH_SESSIONS_PER_CONNECTION_MAX
     if (isFull || !connection.isOpen || !this.#hasRoomFor(1, partitions.length)) return null
-    const created = new BrokerFetchSession<Position>(id, this.#options, {
+    const created = new BrokerFetchSession<Position>(id, this.#clock, this.#strategy, {
       canGrowBy: (added) => added === 0 || this.#hasRoomFor(0, added),
       onResized: (added) => {
         this.#partitions += added
@@ -126,7 +138,7 @@ export class FetchSessions<Position> {
 
   /** Counts session state that the caller keeps against the memory limit, if it fits. A negative amount releases memory. */
   tryReserve(bytes: number): boolean {
-    if (bytes > 0 && this.memory.usedBytes + bytes > this.#options.memoryLimitBytes) return false
+    if (bytes > 0 && this.memory.usedBytes + bytes > this.#limitBytes) return false
     this.#reservedBytes += bytes
     return true
   }
@@ -134,7 +146,7 @@ export class FetchSessions<Position> {
   #hasRoomFor(moreSessions: number, morePartitions: number): boolean {
     const moreBytes =
       moreSessions * MEMORY_BYTES_PER_ITEM.session + morePartitions * MEMORY_BYTES_PER_ITEM.sessionPartition
-    return this.memory.usedBytes + moreBytes <= this.#options.memoryLimitBytes
+    return this.memory.usedBytes + moreBytes <= this.#limitBytes
   }
 
   #addConnection(connection: FetchConnection): Map<number, BrokerFetchSession<Position>> {
@@ -152,95 +164,20 @@ export class FetchSessions<Position> {
   }
 }
 
-type Mutable<T> = { -readonly [Key in keyof T]: T[Key] }
-
-/** Reads and reports every partition of the request, in request order. */
-export class SessionlessFetchContext<Position> implements FetchContext<Position> {
-  readonly id = null
-  readonly memoryPriority: ReaderMemoryPriority
-  readonly waitLists: ParkedFetches[] = []
-  readonly mustComplete = false
-  readonly #partitions: SessionPartition<Position>[] = []
-
-  constructor(memoryPriority: ReaderMemoryPriority) {
-    this.memoryPriority = memoryPriority
-  }
-
-  add(target: TopicPartition, position: Position, waitLists: readonly ParkedFetches[]): void {
-    this.#partitions.push({ target, request: position, hasResponse: false, lastSent: null, isActive: true })
-    this.waitLists.push(...waitLists)
-  }
-
-  takePartition(index: number): SessionPartition<Position> | null {
-    return this.#partitions[index] ?? null
-  }
-
-  canParkUnread(): boolean {
-    return false
-  }
-
-  requeue(): void {}
-
-  delayHighWatermark(): boolean {
-    return false
-  }
-
-  highWatermarkSent(partition: Mutable<SessionPartition<Position>>, highWatermark: number): void {
-    partition.lastSent = { highWatermark, logStartOffset: -1 }
-  }
-
-  onPartitionResponse(): void {}
-}
-
 /** Counts a session's partitions against the memory limit of the session cache. */
 interface SessionCacheQuota {
   canGrowBy(partitions: number): boolean
   onResized(addedPartitions: number): void
 }
 
-/** Watches one partition for a session. It lasts across requests, as long as the partition has the same wait lists. */
-class PartitionSubscription<Position> implements PartitionWatcher {
-  readonly #session: BrokerFetchSession<Position>
-  readonly #partition: SessionPartition<Position>
-  readonly #waitLists: readonly ParkedFetches[]
-
-  constructor(
-    session: BrokerFetchSession<Position>,
-    partition: SessionPartition<Position>,
-    waitLists: readonly ParkedFetches[],
-  ) {
-    this.#session = session
-    this.#partition = partition
-    this.#waitLists = waitLists
-    for (const waitList of waitLists) waitList.watch(this)
-  }
-
-  watches(waitLists: readonly ParkedFetches[]): boolean {
-    if (waitLists.length !== this.#waitLists.length) return false
-    for (let i = 0; i < waitLists.length; i++) if (waitLists[i] !== this.#waitLists[i]) return false
-    return true
-  }
-
-  onChange(isHighWatermarkOnly: boolean): void {
-    if (this.#partition.isActive) this.#session.onPartitionChanged(this.#partition, isHighWatermarkOnly)
-  }
-
-  onLogStartMoved(): void {
-    this.#session.onLogStartMoved(this.#partition)
-  }
-
-  cancel(): void {
-    for (const waitList of this.#waitLists) waitList.unwatch(this)
-  }
-}
-
 /** One fetch session. It watches its partitions, so that a fetch reads only those that changed. */
-export class BrokerFetchSession<Position> implements FetchContext<Position> {
+export class BrokerFetchSession<Position> implements FetchPartitions<Position> {
+  readonly isSession = true
   readonly id: number
   readonly memoryPriority: ReaderMemoryPriority
   /** The time in which a distant fetcher may get *pushes*: further responses that need no new request. */
   readonly window: FetchWindow
-  readonly #options: FetchSessionsOptions<Position>
+  readonly #strategy: SessionStrategy<Position>
   readonly #quota: SessionCacheQuota
   readonly #state = new FetchSession<Position>({ partitionsMax: FETCH_SESSION_PARTITIONS_MAX })
   readonly #subscriptions = new Map<SessionPartition<Position>, PartitionSubscription<Position>>()
@@ -256,14 +193,15 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
   /** Whether the latest request wants a partition to be reported even if only its log start offset has moved. */
   #reportsLogStartMoves = false
 
-  constructor(id: number, options: FetchSessionsOptions<Position>, quota: SessionCacheQuota) {
+  constructor(id: number, clock: Clock, strategy: SessionStrategy<Position>, quota: SessionCacheQuota) {
+    const isFollower = strategy.fetcher === 'follower'
     this.id = id
-    this.memoryPriority = new ReaderMemoryPriority(options.servesFollowers)
-    this.#options = options
+    this.memoryPriority = new ReaderMemoryPriority(isFollower)
+    this.#strategy = strategy
     this.#quota = quota
-    this.window = new FetchWindow(options.clock, options.servesFollowers ? STANDING_WINDOW_MS : 0)
-    this.#highWatermarkDelay = options.servesFollowers
-      ? new HighWatermarkDelay(options.clock, () => this.#parkedFetches.wakeAll())
+    this.window = new FetchWindow(clock, isFollower ? STANDING_WINDOW_MS : 0)
+    this.#highWatermarkDelay = isFollower
+      ? new HighWatermarkDelay(clock, () => this.#parkedFetches.wakeAll())
       : null
   }
 
@@ -327,16 +265,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     this.#state.advance(partition, position)
   }
 
-  /**
-   * Stores what a request asks of a partition, and watches the partition. If `role`, the source of the records, has changed, the session
-   * forgets what it last sent.
-   */
-  update(
-    target: TopicPartition,
-    position: Position,
-    role: unknown,
-    waitLists: readonly ParkedFetches[],
-  ): void {
+  add(target: TopicPartition, position: Position, role: unknown, waitLists: readonly ParkedFetches[]): void {
     const partition = this.#state.upsert(target, position, role)
     const subscription = this.#subscriptions.get(partition)
     if (subscription?.watches(waitLists) === true) return
@@ -357,7 +286,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
 
   delayHighWatermark({ request: position }: SessionPartition<Position>): boolean {
     const delay = this.#highWatermarkDelay
-    return delay !== null && this.#options.canDelayHighWatermark(position) && delay.tryDelay()
+    return delay !== null && this.#strategy.canDelayHighWatermark?.(position) === true && delay.tryDelay()
   }
 
   canParkUnread(): boolean {
@@ -366,13 +295,9 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
 
   /** A dirty partition needs no read if the fetcher is caught up. A follower's partition also needs its high watermark to be delayed. */
   readonly #canWait = (partition: SessionPartition<Position>): boolean =>
-    this.#options.isCaughtUp(partition.request) &&
-    (!this.#options.servesFollowers || this.delayHighWatermark(partition))
+    this.#strategy.isCaughtUp(partition.request) &&
+    (this.#highWatermarkDelay === null || this.delayHighWatermark(partition))
 
-  /**
-   * Call once all partitions of a request have gone through `update`. Returns the partitions that have changed since the previous request,
-   * and that this one does not list. By omitting them, the fetcher confirms that its position there is the same as before.
-   */
   takeChangedNotInRequest(): readonly SessionPartition<Position>[] {
     return this.#state.takeChangedPartitions()
   }
@@ -452,5 +377,224 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
   #unwatch(partition: SessionPartition<Position>): void {
     this.#subscriptions.get(partition)?.cancel()
     this.#subscriptions.delete(partition)
+  }
+}
+
+/** Watches one partition for a session. It lasts across requests, as long as the partition has the same wait lists. */
+class PartitionSubscription<Position> implements PartitionWatcher {
+  readonly #session: BrokerFetchSession<Position>
+  readonly #partition: SessionPartition<Position>
+  readonly #waitLists: readonly ParkedFetches[]
+
+  constructor(
+    session: BrokerFetchSession<Position>,
+    partition: SessionPartition<Position>,
+    waitLists: readonly ParkedFetches[],
+  ) {
+    this.#session = session
+    this.#partition = partition
+    this.#waitLists = waitLists
+    for (const waitList of waitLists) waitList.watch(this)
+  }
+
+  watches(waitLists: readonly ParkedFetches[]): boolean {
+    if (waitLists.length !== this.#waitLists.length) return false
+    for (let i = 0; i < waitLists.length; i++) if (waitLists[i] !== this.#waitLists[i]) return false
+    return true
+  }
+
+  onChange(isHighWatermarkOnly: boolean): void {
+    if (this.#partition.isActive) this.#session.onPartitionChanged(this.#partition, isHighWatermarkOnly)
+  }
+
+  onLogStartMoved(): void {
+    this.#session.onLogStartMoved(this.#partition)
+  }
+
+  cancel(): void {
+    for (const waitList of this.#waitLists) waitList.unwatch(this)
+  }
+}
+
+type Mutable<T> = { -readonly [Key in keyof T]: T[Key] }
+
+const NO_PARTITIONS: readonly never[] = []
+
+/** Reads and reports every partition of the request, in request order. */
+export class SessionlessPartitions<Position> implements FetchPartitions<Position> {
+  readonly isSession = false
+  readonly memoryPriority: ReaderMemoryPriority
+  readonly waitLists: ParkedFetches[] = []
+  readonly mustComplete = false
+  readonly #partitions: SessionPartition<Position>[] = []
+
+  constructor(memoryPriority: ReaderMemoryPriority) {
+    this.memoryPriority = memoryPriority
+  }
+
+  add(target: TopicPartition, position: Position, _role: unknown, waitLists: readonly ParkedFetches[]): void {
+    this.#partitions.push({ target, request: position, hasResponse: false, lastSent: null, isActive: true })
+    this.waitLists.push(...waitLists)
+  }
+
+  takeChangedNotInRequest(): readonly SessionPartition<Position>[] {
+    return NO_PARTITIONS
+  }
+
+  takePartition(index: number): SessionPartition<Position> | null {
+    return this.#partitions[index] ?? null
+  }
+
+  canParkUnread(): boolean {
+    return false
+  }
+
+  requeue(): void {}
+
+  delayHighWatermark(): boolean {
+    return false
+  }
+
+  highWatermarkSent(partition: Mutable<SessionPartition<Position>>, highWatermark: number): void {
+    partition.lastSent = { highWatermark, logStartOffset: -1 }
+  }
+}
+
+/**
+ * The time in which a session may get *pushes*: from the response to its latest request until the next request (ADR 105). A distant fetcher
+ * would otherwise wait a whole round trip for new records. So its request can grant a window, in which the broker sends further responses
+ * as records arrive.
+ */
+export class FetchWindow {
+  /** The bytes of batches that were pushed since the last response. */
+  pushedBytes = 0
+  readonly #clock: Clock
+  readonly #standingMs: number
+  readonly #pacing = new PushPacing()
+  #gap: InterruptibleSleep | null = null
+  /** The number of the request whose window is open. Incrementing it ends that window. */
+  #latestRequest = 0
+
+  /** @param standingMs for how long the fetcher can hold its next request back; 0 if it cannot */
+  constructor(clock: Clock, standingMs = 0) {
+    this.#clock = clock
+    this.#standingMs = standingMs
+  }
+
+  /** Whether the fetcher is distant enough for pushes to help, judged by the time from a response to the next request. */
+  get isUseful(): boolean {
+    return this.#pacing.isUseful
+  }
+
+  /** Whether a window that opens now should stay open for `standingMs`. */
+  get shouldStand(): boolean {
+    return this.#pacing.savesRequests(this.#standingMs, this.#clock.monotonicMs())
+  }
+
+  onRecords(): void {
+    if (this.#standingMs > 0) this.#pacing.onRecords(this.#clock.monotonicMs())
+  }
+
+  /**
+   * Call when a request arrives. It ends the previous window, and returns the number of the request.
+   * @param fetchesInFlight how many earlier fetches still awaited their response when the fetcher sent this one. The round trip is measured
+   * by it. null if the request grants no window.
+   */
+  onRequest(fetchesInFlight: number | null, nowMs: number = this.#clock.monotonicMs(), heldMs = 0): number {
+    this.#pacing.onRequest(fetchesInFlight, nowMs, heldMs)
+    this.close()
+    return this.#latestRequest
+  }
+
+  /** Call when a request completes. Returns whether pushes should follow its response. */
+  onResponse(requestNumber: number): boolean {
+    this.#pacing.onResponse(this.#clock.monotonicMs())
+    return requestNumber === this.#latestRequest && this.isUseful
+  }
+
+  /**
+   * Calls `pushNext` repeatedly, with a pause before each call, until it resolves to false or the window ends. If a push is still parked
+   * when the window ends, the caller must complete it.
+   */
+  async run(
+    requestNumber: number,
+    pushNext: (maxWaitMs: number) => Promise<boolean>,
+    stands = false,
+  ): Promise<void> {
+    const { gapMs, windowMs } = this.#pacing
+    const endMs = this.#clock.monotonicMs() + windowMs + (stands ? this.#standingMs : 0)
+    this.#gap ??= new InterruptibleSleep(this.#clock)
+    while (requestNumber === this.#latestRequest) {
+      await this.#gap.sleep(gapMs)
+      const leftMs = Math.ceil(endMs - this.#clock.monotonicMs())
+      if (requestNumber !== this.#latestRequest || leftMs <= 0 || !(await pushNext(leftMs))) return
+    }
+  }
+
+  close(): void {
+    this.#latestRequest++
+    if (this.#gap !== null && this.#gap.pendingSleepCount > 0) this.#gap.wake()
+  }
+}
+
+/** The delay for a session that has been idle, where another response is unlikely to follow soon. */
+export const HIGH_WATERMARK_DELAY_MIN_MS = 10
+
+/**
+ * Decides how long the new high watermarks of a follower's session wait for a response to carry them (ADR 79). A leader tells its followers
+ * about each one. On a busy partition the next response follows soon anyway, so a short delay saves a separate notification.
+ */
+class HighWatermarkDelay {
+  readonly #clock: Clock
+  readonly #onDue: () => void
+  /** The timer keeps running when a response carries the high watermarks, which is cheaper than a new timer for each request. */
+  readonly #timer: WakeTimer
+  #lastRequestAtMs = Number.NEGATIVE_INFINITY
+  /** 0 while high watermarks must be sent at once. */
+  #delayMs = 0
+  /** When the delayed high watermarks must be sent; null if none has been delayed since the latest request. */
+  #dueMs: number | null = null
+
+  constructor(clock: Clock, onDue: () => void) {
+    this.#clock = clock
+    this.#onDue = onDue
+    this.#timer = new WakeTimer(clock, () => this.#checkDue())
+  }
+
+  /**
+   * Starts afresh for a new request. The previous response has carried the delayed high watermarks, or this request finds them again.
+   * @param isAllowed whether the follower's request accepts late high watermarks
+   */
+  onRequest(isAllowed: boolean, nowMs: number): void {
+    const isBusy = nowMs - this.#lastRequestAtMs < 2 * HIGH_WATERMARK_DELAY_MAX_MS
+    const delayMs = isBusy ? HIGH_WATERMARK_DELAY_MAX_MS : HIGH_WATERMARK_DELAY_MIN_MS
+    this.#delayMs = isAllowed ? delayMs : 0
+    this.#lastRequestAtMs = nowMs
+    this.#dueMs = null
+  }
+
+  /** Returns whether a new high watermark may wait. If so, `onDue` is called unless another request arrives first. */
+  tryDelay(): boolean {
+    if (this.#delayMs === 0) return false
+    if (this.#dueMs === null) {
+      this.#dueMs = this.#clock.monotonicMs() + this.#delayMs
+      this.#timer.arm(this.#dueMs)
+    }
+    return true
+  }
+
+  stop(): void {
+    this.#delayMs = 0
+    this.#timer.cancel()
+  }
+
+  #checkDue(): void {
+    if (this.#dueMs === null) return
+    if (this.#clock.monotonicMs() < this.#dueMs) {
+      this.#timer.arm(this.#dueMs)
+      return
+    }
+    this.#delayMs = 0
+    this.#onDue()
   }
 }

@@ -5,16 +5,15 @@
 // A point read is a single read of one partition, without a consumer.
 import type { Offset } from '../../model/ids.ts'
 import { budgetBytes } from '../../model/memory-budgets.ts'
-import { FilteredPage } from '../key-filter/filtered-page.ts'
-import type { KeyFilter } from '../key-filter/key-filter.ts'
+import type { BrokerContext } from '../cluster/broker-context.ts'
 import {
-  type KeyFilterServices,
+  FilteredPage,
+  type KeyFilter,
   type KeyScan,
   KeyScanner,
   SCAN_STEP_MAX_BYTES,
 } from '../key-filter/key-scanner.ts'
-import { KeyWatch } from '../key-filter/key-watch.ts'
-import { WatchedKeys } from '../key-filter/watched-keys.ts'
+import { KeyWatch, WatchedKeys } from '../key-filter/key-watch.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import type { Partition } from '../partition/partition.ts'
 import {
@@ -26,38 +25,36 @@ import {
   type ReadLimit,
   requireSameLog,
 } from '../partition/replica-read.ts'
-import { dataResult, type PartitionData } from './partition-data.ts'
+import { dataResult, type PartitionData } from './fetch-data.ts'
 
 /** A point read's client may not request the rest, so it searches further than a fetch. */
 const POINT_READ_STEPS_MAX = 8
 
-export interface FilteredFetch {
+interface FilteredFetch {
   readonly partition: Partition
   readonly replica: ReadableReplica
   readonly filter: KeyFilter
   readonly position: ConsumerFetchPosition
 }
 
-export interface FilteredPointRead extends Omit<KeyScan, 'page' | 'atLeastOneBatch'> {
+interface FilteredPointRead extends Omit<KeyScan, 'page' | 'atLeastOneBatch'> {
   readonly firstOffset: Offset
   readonly maxRecords: number
 }
 
 export class FilteredReads {
   readonly watchedKeys: WatchedKeys
-  readonly #services: KeyFilterServices
+  readonly #context: BrokerContext
   readonly #scanner: KeyScanner
   readonly #watches: Readonly<Record<ConsumerBound, Map<Partition, KeyWatch>>> = {
     lastStableOffset: new Map(),
     highWatermark: new Map(),
   }
 
-  constructor(services: KeyFilterServices) {
-    this.#services = services
-    this.#scanner = new KeyScanner(services)
-    this.watchedKeys = new WatchedKeys(
-      budgetBytes('key_filters', services.environment.process.memoryMaxBytes),
-    )
+  constructor(context: BrokerContext) {
+    this.#context = context
+    this.#scanner = new KeyScanner(context)
+    this.watchedKeys = new WatchedKeys(budgetBytes('key_filters', context.environment.process.memoryMaxBytes))
   }
 
   get parkedCount(): number {
@@ -74,9 +71,8 @@ export class FilteredReads {
     const watches = this.#watches[isolation]
     let watch = watches.get(partition)
     if (watch === undefined) {
-      const { watchedKeys } = this
       const onClosed = (): void => void watches.delete(partition)
-      watch = new KeyWatch({ ...this.#services, partition, isolation, watchedKeys, onClosed })
+      watch = new KeyWatch(this.#context, partition, isolation, this.watchedKeys, onClosed)
       watches.set(partition, watch)
     }
     return watch.watch(filter, position.fetchOffset) ?? [partition.highWatermarkWaiters]
@@ -106,7 +102,7 @@ export class FilteredReads {
   fetch(fetch: FilteredFetch, limit: ReadLimit): PartitionData | Promise<PartitionData> {
     const { partition, replica, filter, position } = fetch
     const { bounds, log, truncations } = replica
-    const { cpu } = this.#services.environment
+    const { cpu } = this.#context.environment
     const isolation = consumerBound(position.isolation)
     const endOffset = bounds[isolation]
     if (limit.maxBytes <= 0) return dataResult({ batches: [], bounds })
@@ -141,6 +137,6 @@ export class FilteredReads {
       await this.#scanner.step({ ...read, page, maxBytes: SCAN_STEP_MAX_BYTES, atLeastOneBatch: true })
       requireSameLog(replica, { truncations })
     }
-    return page.toBatches(this.#services.environment.cpu)
+    return page.toBatches(this.#context.environment.cpu)
   }
 }

@@ -1,9 +1,10 @@
-// The leader's side of replication: it serves the fetches of followers. A fetch does two things. Its offsets tell the leader how much
-// the follower has stored, which may commit records (`createReadPosition`). Its response brings the next batches (`read`), up to the
-// log end and not only to the high watermark.
+// The leader's side of replication: it serves the fetches of followers. `handle` passes a request to `FetchHandler`, which runs the
+// sessions and the waiting, as it does for consumers. The methods after it are the follower's part of the handler's steps, in their order.
 //
-// FetchHandler runs the sessions and the waiting, as it does for consumers, and calls the FollowerStrategy below for each partition.
-// A distant follower grants a *window*: a number of bytes that the leader may push in further responses before the next fetch.
+// A fetch does two things. Its offsets tell the leader how much the follower has stored, which may commit records (`addPartitions`). Its
+// response brings the next batches (`read`), up to the log end and not only to the high watermark. A distant follower grants a *window*: a
+// number of bytes that the leader may push in further responses before the next fetch.
+
 import { untilNextTickMs } from '../../base/ticks.ts'
 import { lacksRemoteEpochs } from '../../core/log/remote-part.ts'
 import { isStandbyNode } from '../../core/metadata/cluster-image.ts'
@@ -22,33 +23,33 @@ import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, TopicPartition } from '../../model/ids.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import type { ReassignmentThrottle } from '../following/reassignment-throttle.ts'
-import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import type { FollowerLivenessTracker } from '../partition/follower-checks.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { Partition } from '../partition/partition.ts'
+import type { HostingContext } from '../partition/partition-registry.ts'
 import type { ReadLimit, ReadResult } from '../partition/replica-read.ts'
-import type { ConsumerFetchOptions } from './consumer-fetch.ts'
-import { FetchHandler, type FetchResult } from './fetch-handler.ts'
-import type { FetchSessions } from './fetch-sessions.ts'
-import type { FetchStrategy, HighWatermarkUpdate, ReadPosition } from './fetch-strategy.ts'
 import {
   dataResult,
   errorResult,
+  type FetchResult,
   type PartitionData,
   type PartitionResponse,
   toPartitionResponse,
-} from './partition-data.ts'
-import { recycleWhenSent } from './recycle-when-sent.ts'
-import type { ReadPriority } from './response-memory-budget.ts'
+} from './fetch-data.ts'
+import { FetchHandler, type FetchStrategy, type HighWatermarkUpdate } from './fetch-handler.ts'
+import type { FetchPartitions, FetchSessions } from './fetch-sessions.ts'
+import type { ReadPriority, ResponseMemoryBudget } from './response-memory-budget.ts'
 
 type Request = Omit<RequestOf<typeof replicaFetch>, 'diskFull' | 'diskFault' | 'heldUs'> & {
+  readonly connection: Connection
   readonly heldMs: number
   readonly minBytes: number
   readonly receivedAtMs: number
 }
 type PartitionRequest = Request['partitions'][number]
 
-interface FollowerPosition extends TopicPartition, ReadPosition {
+interface FollowerPosition extends TopicPartition {
+  readonly maxBytes: number
   readonly replicaId: NodeId
   readonly brokerEpoch: number
   /** The next offset to send. With a window it can run ahead of the request's offset, so it says nothing about the follower's log. */
@@ -62,30 +63,40 @@ interface FollowerPosition extends TopicPartition, ReadPosition {
   readonly isFirstFetchInEpoch: boolean
 }
 
-export interface FollowerFetchOptions extends ConsumerFetchOptions {
-  readonly followerLiveness: FollowerLivenessTracker
-  /** Limits the bytes sent to replicas that a reassignment adds. */
-  readonly throttle: ReassignmentThrottle
-}
-
 /** Serves followers. The replica id comes from the authenticated connection, never from the request (SEC-30). */
-export class FollowerFetch {
+export class FollowerFetch implements FetchStrategy<Request, FollowerPosition> {
+  readonly fetcher = 'follower'
   readonly sessions: FetchSessions<FollowerPosition>
-  readonly #options: FollowerFetchOptions
-  readonly #handler: FetchHandler<Request, FollowerPosition, Connection>
+  readonly #context: HostingContext
+  readonly #liveness: FollowerLivenessTracker
+  /** Limits the bytes sent to replicas that a reassignment adds. */
+  readonly #throttle: ReassignmentThrottle
+  readonly #handler: FetchHandler<Request, FollowerPosition>
 
-  constructor(options: FollowerFetchOptions) {
-    this.#options = options
-    this.#handler = new FetchHandler({
-      clock: options.environment.clock,
-      strategy: new FollowerStrategy(options),
-      budget: options.budget,
-      servesFollowers: true,
-      onPush: () => options.counters.pushes.follower++,
-      // No memory limit: followers are few and trusted, and each has one session.
-      sessionsMaxBytes: Number.POSITIVE_INFINITY,
-    })
+  constructor(
+    context: HostingContext,
+    budget: ResponseMemoryBudget,
+    liveness: FollowerLivenessTracker,
+    throttle: ReassignmentThrottle,
+  ) {
+    this.#context = context
+    this.#liveness = liveness
+    this.#throttle = throttle
+    // The sessions have no memory limit: followers are few and trusted, and each has one.
+    this.#handler = new FetchHandler(context, budget, this, Number.POSITIVE_INFINITY)
     this.sessions = this.#handler.sessions
+  }
+
+  /** A follower reports an fsync in a notification if its fetch is already waiting here. */
+  handleFlushNotification(message: RequestOf<typeof flushNotification>, replicaId: NodeId): void {
+    const { environment, registry } = this.#context
+    const { brokerEpoch } = message
+    const nowMs = environment.clock.monotonicMs()
+    this.#liveness.recordHeardFrom(replicaId, message)
+    for (const { topicId, partition, leaderEpoch, flushedOffset, logEndOffset } of message.partitions) {
+      const role = registry.find(registry.keyOf(topicId, partition))?.leader ?? null
+      role?.followerFlushed({ replicaId, brokerEpoch, leaderEpoch, flushedOffset, logEndOffset, nowMs })
+    }
   }
 
   handle(
@@ -93,9 +104,10 @@ export class FollowerFetch {
     connection: Connection,
     response?: PendingResponse,
   ): FetchResult | Promise<FetchResult> {
-    this.#options.followerLiveness.recordHeardFrom(connection.identity!.nodeId, request)
-    const receivedAtMs = this.#options.environment.clock.monotonicMs()
+    this.#liveness.recordHeardFrom(connection.identity!.nodeId, request)
+    const receivedAtMs = this.#context.environment.clock.monotonicMs()
     const received: Request = {
+      connection,
       brokerEpoch: request.brokerEpoch,
       maxWaitMs: waitMsFor(request, receivedAtMs),
       minBytes: 1,
@@ -112,31 +124,30 @@ export class FollowerFetch {
     return this.#handler.handle(received, connection, response)
   }
 
-  /** A follower reports an fsync in a notification if its fetch is already waiting here. */
-  handleFlushNotification(message: RequestOf<typeof flushNotification>, replicaId: NodeId): void {
-    const { environment, followerLiveness, registry } = this.#options
-    const { brokerEpoch } = message
-    const nowMs = environment.clock.monotonicMs()
-    followerLiveness.recordHeardFrom(replicaId, message)
-    for (const { topicId, partition, leaderEpoch, flushedOffset, logEndOffset } of message.partitions) {
-      const role = registry.find(registry.keyOf(topicId, partition))?.leader ?? null
-      role?.followerFlushed({ replicaId, brokerEpoch, leaderEpoch, flushedOffset, logEndOffset, nowMs })
+  addPartitions(request: Request, partitions: FetchPartitions<FollowerPosition>): void {
+    for (const listed of request.partitions) {
+      const position = this.#reportOffsets(listed, request)
+      const { role, hosted } = position
+      partitions.add(
+        listed,
+        position,
+        role,
+        hosted === null ? [] : [hosted.logEndWaiters, hosted.highWatermarkWaiters],
+      )
+    }
+    // An incremental fetch that omits a changed partition shows that the follower is alive, so it may rejoin the ISR (REP-39).
+    const nowMs = request.receivedAtMs
+    for (const { request: position } of partitions.takeChangedNotInRequest()) {
+      const { role, replicaId, brokerEpoch } = position
+      const { flushedOffset } = position.request
+      role?.followerFlushed({ replicaId, brokerEpoch, leaderEpoch: role.leaderEpoch, flushedOffset, nowMs })
     }
   }
-}
 
-class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Connection> {
-  readonly #options: FollowerFetchOptions
-
-  constructor(options: FollowerFetchOptions) {
-    this.#options = options
-  }
-
-  /** Passes the follower's offsets to the leader role, once per request, however long the fetch then waits. */
-  createReadPosition(
+  /** Passes the follower's offsets to the leader role, which checks them and may move the high watermark. */
+  #reportOffsets(
     request: PartitionRequest,
-    { brokerEpoch, receivedAtMs }: Request,
-    connection: Connection,
+    { connection, brokerEpoch, receivedAtMs }: Request,
   ): FollowerPosition {
     const { topicId, partition, maxBytes } = request
     const replicaId = connection.identity!.nodeId
@@ -145,7 +156,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     let rejection: PartitionData | null = null
     let isFirstFetchInEpoch = false
     try {
-      const { registry } = this.#options
+      const { registry } = this.#context
       hosted = registry.require(registry.keyOf(topicId, partition), 'background')
       // A leader whose lease has expired still serves followers, because leader epochs protect them from a stale leader.
       const leader = hosted.leader ?? hosted.requireLeader()
@@ -197,24 +208,10 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     }
   }
 
-  /** An incremental fetch that omits the partition shows that the follower is alive, so it may rejoin the ISR (REP-39). */
-  confirm(position: FollowerPosition, { receivedAtMs: nowMs }: Request): void {
-    const { role, replicaId, brokerEpoch } = position
-    const { flushedOffset } = position.request
-    role?.followerFlushed({ replicaId, brokerEpoch, leaderEpoch: role.leaderEpoch, flushedOffset, nowMs })
-  }
-
-  /** A standby gets the priority of a backlog. On a stalled link it must not hold memory that replicas, and so producers, wait for. */
-  memoryPriorityOf({ identity }: Connection): ReadPriority | null {
-    return isStandbyNode(this.#options.registry.appliedImage, identity!.nodeId) ? 'backlog' : null
-  }
-
-  servingRole({ role }: FollowerPosition): LeaderRole | null {
-    return role
-  }
-
-  waitListsFor({ hosted }: FollowerPosition): readonly ParkedFetches[] {
-    return hosted === null ? [] : [hosted.logEndWaiters, hosted.highWatermarkWaiters]
+  isCaughtUp({ role, request, replicaId, fetchOffset, isFirstFetchInEpoch }: FollowerPosition): boolean {
+    if (role === null || role.hasEnded || isFirstFetchInEpoch || request.damaged) return false
+    if (hasUnsentArrivals(role, replicaId)) return false
+    return fetchOffset === role.log.logEndOffset && request.logStartOffset >= role.log.logStartOffset
   }
 
   read(position: FollowerPosition, limit: ReadLimit): PartitionData | Promise<PartitionData> {
@@ -235,34 +232,32 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     }
   }
 
-  isCaughtUp({ role, request, replicaId, fetchOffset, isFirstFetchInEpoch }: FollowerPosition): boolean {
-    if (role === null || role.hasEnded || isFirstFetchInEpoch || request.damaged) return false
-    if (hasUnsentArrivals(role, replicaId)) return false
-    return fetchOffset === role.log.logEndOffset && request.logStartOffset >= role.log.logStartOffset
+  /** Caps `maxBytes` for a replica that a reassignment adds. If the result is 0, the throttle wakes the fetch later. */
+  #maxBytesUnderThrottle(position: FollowerPosition, role: LeaderRole, maxBytes: number): number {
+    if (!this.#mayThrottle(position, role)) return maxBytes
+    const waitMs = this.#throttle.waitMs(position)
+    if (waitMs === 0) return this.#throttle.limitBytes(position, maxBytes)
+    this.#throttle.wakeLater(position.hosted!.logEndWaiters, waitMs)
+    return 0
   }
 
-  hasRecordsToRead({ role, fetchOffset }: FollowerPosition): boolean {
-    return role !== null && fetchOffset < role.log.logEndOffset
+  /** A replica that is joining the ISR is not throttled: produce requests already wait for it. */
+  #mayThrottle(position: FollowerPosition, { stateMachine }: LeaderRole): boolean {
+    return !stateMachine.awaitsFollower(position.replicaId) && this.#throttle.appliesTo(position)
   }
 
-  /**
-   * Returns the position from which the leader may push next, or null if the follower must send a new fetch first. That is so if the
-   * response did not reach the log end, or if the follower has to report a repair or a new log start offset, which only a fetch can.
-   * A throttled follower gets no pushes either, because it applies its own throttle by not fetching.
-   */
-  positionAfter({ batches, bounds }: PartitionData, position: FollowerPosition): FollowerPosition | null {
-    const { request, role } = position
-    if (
-      request.damaged ||
-      request.logStartOffset < bounds.logStartOffset ||
-      this.#mayThrottle(position, role!)
-    )
-      return null
-    const fetchOffset = offsetAfter(batches)
-    return fetchOffset < bounds.logEndOffset ? null : { ...position, fetchOffset, isFirstFetchInEpoch: false }
+  /** Only a read without batches counts. Batches complete a follower's fetch in any case, and its priority for memory is fixed. */
+  hasMore({ role, fetchOffset }: FollowerPosition, { batchesBytes }: PartitionData): boolean {
+    return batchesBytes === 0 && role !== null && fetchOffset < role.log.logEndOffset
   }
 
-  toResponse(data: PartitionData, { role, replicaId }: FollowerPosition): PartitionResponse {
+  toResponse(position: FollowerPosition, data: PartitionData): PartitionResponse {
+    const { topicId, hosted, role, replicaId } = position
+    const { batchesBytes } = data
+    if (batchesBytes > 0) this.#throttle.charge(position, batchesBytes)
+    // Requests for partitions that are not hosted here must not create counters.
+    if (hosted !== null && !hosted.isClosed)
+      this.#context.counters.topic(topicId).replicationBytesOut += batchesBytes
     let response = toPartitionResponse(data)
     if (role === null) return response
     const isOutsideIsr = !role.stateMachine.isr.isr.includes(replicaId)
@@ -277,18 +272,26 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
       : response
   }
 
-  sendHighWatermarks(
-    updates: readonly HighWatermarkUpdate<FollowerPosition>[],
-    connection: Connection,
-  ): void {
-    if (!connection.isOpen) return
-    const partitions = updates.map(({ position: { topicId, partition, request }, highWatermark }) => ({
-      topicId,
-      partition,
-      leaderEpoch: request.currentLeaderEpoch,
-      highWatermark,
-    }))
-    connection.notify(highWatermarkNotification, { partitions })
+  /**
+   * Returns the position from which the leader may push next, or null if the follower must send a new fetch first. That is so if the
+   * response did not reach the log end, or if the follower has to report a repair or a new log start offset, which only a fetch can.
+   * A throttled follower gets no pushes either, because it applies its own throttle by not fetching.
+   */
+  positionAfter(position: FollowerPosition, { batches, bounds }: PartitionData): FollowerPosition | null {
+    const { request, role } = position
+    if (
+      request.damaged ||
+      request.logStartOffset < bounds.logStartOffset ||
+      this.#mayThrottle(position, role!)
+    )
+      return null
+    const fetchOffset = offsetAfter(batches)
+    return fetchOffset < bounds.logEndOffset ? null : { ...position, fetchOffset, isFirstFetchInEpoch: false }
+  }
+
+  /** A standby gets the priority of a backlog. On a stalled link it must not hold memory that replicas, and so producers, wait for. */
+  memoryPriorityOf({ connection }: Request): ReadPriority | null {
+    return isStandbyNode(this.#context.registry.appliedImage, connection.identity!.nodeId) ? 'backlog' : null
   }
 
   /**
@@ -302,32 +305,18 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     return role?.stateMachine.canCommitAfterFailover === true && role.stateMachine.isr.isr.includes(replicaId)
   }
 
-  onPayload(payload: readonly Uint8Array[], response: PendingResponse): void {
-    recycleWhenSent(this.#options.readBuffers, payload, response)
-  }
-
-  onResponse(position: FollowerPosition, { batchesBytes }: PartitionData): void {
-    const { throttle, counters } = this.#options
-    const { topicId, hosted } = position
-    if (batchesBytes > 0) throttle.charge(position, batchesBytes)
-    // Requests for partitions that are not hosted here must not create counters.
-    if (hosted === null || hosted.isClosed) return
-    counters.topic(topicId).replicationBytesOut += batchesBytes
-  }
-
-  /** Caps `maxBytes` for a replica that a reassignment adds. If the result is 0, the throttle wakes the fetch later. */
-  #maxBytesUnderThrottle(position: FollowerPosition, role: LeaderRole, maxBytes: number): number {
-    const { throttle } = this.#options
-    if (!this.#mayThrottle(position, role)) return maxBytes
-    const waitMs = throttle.waitMs(position)
-    if (waitMs === 0) return throttle.limitBytes(position, maxBytes)
-    throttle.wakeLater(position.hosted!.logEndWaiters, waitMs)
-    return 0
-  }
-
-  /** A replica that is joining the ISR is not throttled: produce requests already wait for it. */
-  #mayThrottle(position: FollowerPosition, { stateMachine }: LeaderRole): boolean {
-    return !stateMachine.awaitsFollower(position.replicaId) && this.#options.throttle.appliesTo(position)
+  sendHighWatermarks(
+    { connection }: Request,
+    updates: readonly HighWatermarkUpdate<FollowerPosition>[],
+  ): void {
+    if (!connection.isOpen) return
+    const partitions = updates.map(({ position: { topicId, partition, request }, highWatermark }) => ({
+      topicId,
+      partition,
+      leaderEpoch: request.currentLeaderEpoch,
+      highWatermark,
+    }))
+    connection.notify(highWatermarkNotification, { partitions })
   }
 }
 

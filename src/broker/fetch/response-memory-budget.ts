@@ -5,15 +5,15 @@
 // - A reader's share of the free memory shrinks with the number of readers, so responses get smaller under pressure.
 // - While any memory is free, one batch of any size may be read. So each priority can exceed the limit by one batch.
 // - A follower whose earlier responses are sent never waits, which adds one batch for each follower.
-// - Consumers that hold much memory and do not read are disconnected once others need it (slow-readers.ts).
+// - Consumers that hold much memory and do not read are disconnected once others need it (`UnsentResponses`).
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { LinkedQueue, QueueNode } from '../../base/linked-queue.ts'
-import type { Log } from '../../base/log.ts'
+import type { Log, LogFields } from '../../base/log.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import type { PendingResponse, ResponseOutput } from '../../io/net/pending-response.ts'
+import { VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, OUTPUT_BUFFER_MAX_BYTES } from '../../model/limits.ts'
-import { ResponseMemoryReservation } from './response-memory-reservation.ts'
-import { UnsentResponses } from './slow-readers.ts'
 
 /** The connection of a consumer or follower, in either protocol. */
 export interface FetchConnection {
@@ -67,12 +67,6 @@ class ConnectionMemoryAccount {
   }
 }
 
-export interface ResponseMemoryBudgetOptions {
-  readonly clock: Clock
-  readonly log: Log
-  readonly maxBytes: number
-}
-
 export class ResponseMemoryBudget {
   readonly limitBytes: number
   readonly #clock: Clock
@@ -86,7 +80,7 @@ export class ResponseMemoryBudget {
   readonly #readersShortOfMemory = new Set<FetchConnection>()
   #contentionCheckTimer: Timer | null = null
 
-  constructor({ clock, log, maxBytes }: ResponseMemoryBudgetOptions) {
+  constructor({ clock, log }: { readonly clock: Clock; readonly log: Log }, maxBytes: number) {
     this.limitBytes = maxBytes
     this.#clock = clock
     this.#warnings = new RateLimitedLog({ clock, log })
@@ -299,4 +293,227 @@ function newPool(priority: ReadPriority, reservedBytes: number): PriorityMemoryP
     holdingCount: 0,
     waitingAccounts: new Set(),
   }
+}
+
+/** The overhead of a Uint8Array view and its entry in a socket's send queue. */
+const BUFFER_VIEW_OVERHEAD_BYTES = 256
+
+interface ResponseReservationOptions {
+  readonly maxBytes: number
+  /** The free memory at this response's priority when the reservation was granted. */
+  readonly freeBytes: number
+  readonly unsentResponses: UnsentResponses
+  readonly onResize: (moreBytes: number) => void
+}
+
+/** The part of the broker's memory budget for fetch responses that one response holds, until `release` or `releaseWhenSent`. */
+export class ResponseMemoryReservation {
+  /** The size limit of the response, which its first batch may exceed. 0 means that the reader must wait for memory. */
+  readonly maxBytes: number
+  readonly #options: ResponseReservationOptions
+  #reservedBytes = 0
+
+  constructor(options: ResponseReservationOptions) {
+    this.maxBytes = options.maxBytes
+    this.#options = options
+  }
+
+  resize(bytes: number): void {
+    const moreBytes = bytes - this.#reservedBytes
+    this.#reservedBytes = bytes
+    if (moreBytes !== 0) this.#options.onResize(moreBytes)
+  }
+
+  /**
+   * The size of a file read's first batch is not known yet, so this holds enough for the largest batch, or all free memory.
+   * Otherwise many small reservations could each return a large batch at once.
+   */
+  resizeForFileRead(bytes: number): void {
+    this.resize(Math.max(bytes, Math.min(BATCH_ABSOLUTE_MAX_BYTES, this.#options.freeBytes)))
+  }
+
+  release(): void {
+    this.resize(0)
+  }
+
+  /**
+   * Holds the memory until the response is sent, and twice as much with TLS, which keeps an encrypted copy. Releases it at once if
+   * `response` is null, as for a caller without a connection.
+   */
+  releaseWhenSent(response: PendingResponse | null): void {
+    if (response === null || this.#reservedBytes === 0) {
+      this.release()
+      return
+    }
+    const { unsentResponses } = this.#options
+    if (response.output.sendQueue?.isEncrypted === true) this.resize(2 * this.#reservedBytes)
+    unsentResponses.add(this.#reservedBytes, response.output)
+    response.whenSent(() => {
+      unsentResponses.remove(this.#reservedBytes)
+      this.release()
+    })
+  }
+}
+
+/** The memory that batches retain. A file read retains its whole buffer; the tail cache shares its buffers. */
+export function retainedBytes(batches: readonly Uint8Array[], source: 'file' | 'cache'): number {
+  let bytes = 0
+  let previous: ArrayBufferLike | null = null
+  for (let i = 0; i < batches.length; i++) {
+    const view = batches[i]!
+    bytes += BUFFER_VIEW_OVERHEAD_BYTES
+    if (source === 'cache') bytes += view.length
+    else if (view.buffer !== previous) {
+      previous = view.buffer
+      bytes += previous.byteLength
+    }
+  }
+  return bytes
+}
+
+/** The longest time without send progress. It allows several TCP retransmissions, and is well below request timeouts. */
+export const NO_SEND_PROGRESS_MAX_MS = 5_000
+/** The longest time to send one response, even with steady progress: the default request timeout of clients. */
+export const RESPONSE_SEND_MAX_MS = 30_000
+
+/**
+ * The responses with records that wait to be sent on one connection. It detects a consumer that leaves them unread for too long. The budget
+ * checks that only while other readers lack memory, so a harmless slow consumer stays connected. A disconnected client reconnects and
+ * repeats its fetch.
+ */
+export class UnsentResponses {
+  readonly #clock: Clock
+  #bytes = 0
+  #output: ResponseOutput | null = null
+  /** When the oldest response became the next one to be sent. */
+  #sendStartedAtMs = 0
+  /** The send queue's progress counter, and when that value was first seen; null until the oldest response is first checked. */
+  #lastProgress: { readonly progress: number; readonly atMs: number } | null = null
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  add(bytes: number, output: ResponseOutput): void {
+    if (this.#bytes === 0) {
+      this.#output = output
+      this.#resetSendTimeouts()
+    }
+    this.#bytes += bytes
+  }
+
+  remove(bytes: number): void {
+    this.#bytes -= bytes
+    if (this.#bytes > 0) this.#resetSendTimeouts()
+  }
+
+  /** Returns the fields to log if it disconnected the reader, else null. */
+  disconnectIfSlow(): LogFields | null {
+    const output = this.#output
+    if (output === null || this.#bytes === 0) return null
+    const nowMs = this.#clock.monotonicMs()
+    const progress = output.sendQueue?.progress ?? 0
+    if (this.#lastProgress?.progress !== progress) this.#lastProgress = { progress, atMs: nowMs }
+    const unsentMs = Math.round(nowMs - this.#sendStartedAtMs)
+    if (nowMs - this.#lastProgress.atMs < NO_SEND_PROGRESS_MAX_MS && unsentMs < RESPONSE_SEND_MAX_MS)
+      return null
+    const detail =
+      `The client has not read a fetch response within ${unsentMs} ms, and other readers need the memory. ` +
+      'Lower its fetch size, or raise queued.max.response.bytes.'
+    const fields = { remoteAddress: output.remoteAddress, unsentBytes: this.#bytes, detail }
+    this.#output = null
+    output.disconnect(detail)
+    return fields
+  }
+
+  #resetSendTimeouts(): void {
+    this.#sendStartedAtMs = this.#clock.monotonicMs()
+    this.#lastProgress = null
+  }
+}
+
+/** A consumer loses the priority of caught-up consumers after this many responses that leave records unread. */
+const LAGGING_RESPONSES_MAX = 4
+
+/**
+ * The priority of a fetch session, or of a connection's sessionless fetches, when the memory for responses is scarce. Followers come first.
+ * Next are `tailing` consumers, which have recently read to the end of their partitions. All other consumers, including new ones, count as
+ * reading a `backlog`.
+ */
+export class ReaderMemoryPriority {
+  readonly #isFollower: boolean
+  #laggingResponseCount = LAGGING_RESPONSES_MAX
+
+  constructor(isFollower: boolean) {
+    this.#isFollower = isFollower
+  }
+
+  get current(): ReadPriority {
+    if (this.#isFollower) return 'follower'
+    return this.#laggingResponseCount < LAGGING_RESPONSES_MAX ? 'tailing' : 'backlog'
+  }
+
+  markCaughtUp(): void {
+    this.#laggingResponseCount = 0
+  }
+
+  /** Called when a fetch response had records but left others unread. */
+  recordLaggingResponse(): void {
+    this.#laggingResponseCount++
+  }
+}
+
+interface BudgetedReadOptions {
+  readonly budget: ResponseMemoryBudget
+  readonly connection: FetchConnection
+  readonly response: PendingResponse
+  readonly priority: ReadPriority
+  /** The first batch may exceed this limit. */
+  readonly maxBytes: number
+}
+
+/**
+ * Runs a single read that is no fetch: it reserves memory first, and releases it once the response is sent. Unlike a fetch, it waits
+ * rather than return fewer bytes, because its client may not request the rest.
+ * @throws VltavaError SERVER_BUSY if no memory is freed in time, and the errors of the read
+ */
+export async function readWithinBudget<Result extends { readonly payload: readonly Uint8Array[] }>(
+  options: BudgetedReadOptions,
+  read: () => Promise<Result>,
+): Promise<Result> {
+  const { budget, connection, priority, response } = options
+  const reservation =
+    tryReserveMemory(options) ??
+    (await new Promise<ResponseMemoryReservation | null>((resolve) => {
+      budget.wait(connection, { priority, timeoutMs: MEMORY_WAIT_MIN_MS }, () =>
+        resolve(tryReserveMemory(options)),
+      )
+    }))
+  if (reservation === null)
+    throw new VltavaError(
+      'SERVER_BUSY',
+      'The memory for responses is in use. Try again, or raise queued.max.response.bytes of the broker.',
+    )
+  try {
+    const result = await read()
+    // Assume a file read, which retains its whole buffer: it is not known here whether the batches came from a file or the cache.
+    reservation.resize(retainedBytes(result.payload, 'file'))
+    reservation.releaseWhenSent(response)
+    return result
+  } catch (error) {
+    reservation.release()
+    throw error
+  }
+}
+
+function tryReserveMemory(options: BudgetedReadOptions): ResponseMemoryReservation | null {
+  const { budget, connection, priority, maxBytes } = options
+  const reservation = budget.reserve(connection, priority, maxBytes)
+  if (reservation.maxBytes === 0 || !connection.isOpen) return null
+  reservation.resizeForFileRead(maxBytes)
+  return reservation
 }

@@ -140,19 +140,6 @@ export class ReplicaFetcher implements LeaderFetcher, LeaderLiveness {
     this.#sleeper = new InterruptibleSleep(clock)
   }
 
-  /** When the leader last responded; initially, when this fetcher was created. */
-  get heardAtMs(): number {
-    return this.#lastResponseAtMs
-  }
-
-  get connectionLostAtMs(): number | null {
-    return this.#connectionLostAtMs
-  }
-
-  get delayedHighWatermarks(): Promise<void> | null {
-    return this.#highWatermarkWait?.done.promise ?? null
-  }
-
   get isIdle(): boolean {
     return this.#followerRoles.size === 0
   }
@@ -197,83 +184,7 @@ export class ReplicaFetcher implements LeaderFetcher, LeaderLiveness {
     this.maybeSendFetch()
   }
 
-  /** The first consumer read sends a fetch at once. The leader then responds to the waiting one, with the delayed high watermarks. */
-  onConsumerRead(): void {
-    // A read can still arrive after `stop`, and nothing would cancel its timer.
-    if (this.isIdle) return
-    const isFirst = this.#consumerReadAtMs === null
-    this.#consumerReadAtMs = this.#lastSentAtMs
-    if (!isFirst || !this.#isLeaderServing || !this.#sessionReader.isOpen) return
-    this.#mustRevokeDelay = true
-    const { clock } = this.#context.environment
-    this.#highWatermarkWait ??= {
-      done: deferred(),
-      timer: clock.setTimer(HIGH_WATERMARK_DELAY_MAX_MS, () => this.#endHighWatermarkWait()),
-    }
-    this.maybeSendFetch()
-  }
-
-  /** Whether the leader has a fetch or a standing window, with which it can send new records. */
-  get #isLeaderServing(): boolean {
-    return this.#fetchesInFlight.length > 0 || this.#window.isStanding
-  }
-
-  #endHighWatermarkWait(): void {
-    this.#highWatermarkWait?.timer.cancel()
-    this.#highWatermarkWait?.done.resolve()
-    this.#highWatermarkWait = null
-  }
-
-  /**
-   * Call several times a second. Sends the leader a keepalive while a slow disk or a large response keeps this broker from
-   * fetching. An unreachable leader gets none, so that it stops waiting for this follower.
-   * @returns whether the connection is lost, or a fetch response is overdue
-   */
-  checkLeader(isReachable: boolean): boolean {
-    const { environment, settings } = this.#context
-    const nowMs = environment.clock.monotonicMs()
-    const waitMaxMs = settings.replicaFetchWaitMaxMs
-    if (isReachable && nowMs - this.#lastSentAtMs > waitMaxMs + KEEPALIVE_MARGIN_MS) this.sendKeepalive()
-    if (this.#lastSentAtMs - (this.#consumerReadAtMs ?? 0) > PROMPT_HIGH_WATERMARKS_MS)
-      this.#consumerReadAtMs = null
-    if (this.#connectionLostAtMs !== null) return true
-    const sinceMs = this.#awaitingResponseSinceMs
-    return sinceMs !== null && nowMs - sinceMs > waitMaxMs + RESPONSE_OVERDUE_AFTER_MS
-  }
-
-  /** Tells the leader that this broker is alive, and in what state its disk is. */
-  sendKeepalive(): void {
-    if (!this.#session?.connection.isOpen) return
-    const { connection, brokerEpoch } = this.#session
-    const { diskFull, diskFault } = this.#disk()
-    this.#lastSentAtMs = this.#context.environment.clock.monotonicMs()
-    connection.notify(flushNotification, { brokerEpoch, partitions: [], diskFull, diskFault })
-  }
-
-  /** Reports an fsync to the leader: at once if the partition is in the session, otherwise with the next fetch. */
-  reportFlush(key: PartitionKey, flushedOffset: Offset): void {
-    this.#sessionReader.markMaybeChanged(key)
-    if (!this.#sessionReader.isFetchOffsetSent(key) && !this.#continued.has(key)) return
-    this.#unreportedFlushes.set(key, { role: this.#followerRoles.get(key)!, flushedOffset })
-    this.#flushReport.schedule()
-  }
-
-  #sendFlushReport(): void {
-    const partitions = Array.from(this.#unreportedFlushes, ([key, { role, flushedOffset }]) => {
-      const { topicId, partition, leaderEpoch } = role
-      const logEndOffset = this.#continued.takeEndOffsetToReport(key)
-      return { topicId, partition, leaderEpoch, flushedOffset, logEndOffset }
-    })
-    this.#unreportedFlushes.clear()
-    if (this.#session === null) return
-    const { connection, brokerEpoch } = this.#session
-    if (!connection.isOpen || brokerEpoch !== this.#context.brokerEpoch()) return
-    const { diskFull, diskFault } = this.#disk()
-    for (let start = 0; start < partitions.length; start += PARTITIONS_PER_REQUEST_MAX) {
-      const part = partitions.slice(start, start + PARTITIONS_PER_REQUEST_MAX)
-      connection.notify(flushNotification, { brokerEpoch, partitions: part, diskFull, diskFault })
-    }
-  }
+  // The loop: fetch, apply the response, and report the fsync.
 
   /** Sends a fetch, unless two are in flight or there is nothing new to send. Safe to call at any time. */
   maybeSendFetch(): void {
@@ -290,6 +201,11 @@ export class ReplicaFetcher implements LeaderFetcher, LeaderLiveness {
     this.#fetchAfterBackoff()
     // Check again for fetchable partitions: no timer was set for a backoff that expired just now.
     return this.#hasChangedPartitions()
+  }
+
+  /** Whether the leader has a fetch or a standing window, with which it can send new records. */
+  get #isLeaderServing(): boolean {
+    return this.#fetchesInFlight.length > 0 || this.#window.isStanding
   }
 
   #hasChangedPartitions(): boolean {
@@ -512,6 +428,77 @@ export class ReplicaFetcher implements LeaderFetcher, LeaderLiveness {
     return operations.started
   }
 
+  /** Resolves when all operations have finished, or after LOG_WRITE_WAIT_MAX_MS. */
+  #whenApplied(operations: readonly LogOperation[]): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#context.environment.clock.setTimer(LOG_WRITE_WAIT_MAX_MS, resolve)
+      let pendingCount = operations.length
+      for (const operation of operations) {
+        const onDone = (): void => {
+          this.#fetchAfterLogOperation(operation)
+          if (--pendingCount > 0) return
+          timer.cancel()
+          resolve()
+        }
+        operation.done.then(onDone, (error: unknown) => this.#failProcess(error))
+      }
+    })
+  }
+
+  /**
+   * Call when the logs have applied a response. Each partition goes on with its next pushed response, or is marked for the next request.
+   */
+  #fetchAfterLogOperation({ partitions }: LogOperation): void {
+    const next = new LogOperations()
+    for (const { key, role, truncatedBefore } of partitions) {
+      const records = role.logChanges.truncatedRecords - truncatedBefore
+      if (records > 0) this.#context.counters.topic(role.topicId).truncatedRecords += records
+      if (this.#continued.has(key)) this.#continued.onApplied(key, role, next)
+      // After a forced recovery, the follower stays out of the ISR until it has checked that its last batch equals the leader's. Only a
+      // response starts that check, and the leader sends none for an idle partition unless a request lists it again.
+      else if (role.stateMachine.awaitsComparison) this.#sessionReader.markForResending(key)
+      else this.#sessionReader.markForSending(key)
+    }
+    this.#continueAfter(next.started)
+  }
+
+  /** Fetches again after log operations that the fetch loop does not await, such as the appends of pushed responses. */
+  #continueAfter(operations: readonly LogOperation[]): void {
+    for (const operation of operations)
+      operation.done
+        .then(() => this.#fetchAfterLogOperation(operation))
+        .catch((error: unknown) => this.#failProcess(error))
+    // Do not fetch while a response is still being written to the logs: the fetch that follows it will include these partitions.
+    if (this.#responsesBeingApplied === 0) this.maybeSendFetch()
+  }
+
+  /** Reports an fsync to the leader: at once if the partition is in the session, otherwise with the next fetch. */
+  reportFlush(key: PartitionKey, flushedOffset: Offset): void {
+    this.#sessionReader.markMaybeChanged(key)
+    if (!this.#sessionReader.isFetchOffsetSent(key) && !this.#continued.has(key)) return
+    this.#unreportedFlushes.set(key, { role: this.#followerRoles.get(key)!, flushedOffset })
+    this.#flushReport.schedule()
+  }
+
+  #sendFlushReport(): void {
+    const partitions = Array.from(this.#unreportedFlushes, ([key, { role, flushedOffset }]) => {
+      const { topicId, partition, leaderEpoch } = role
+      const logEndOffset = this.#continued.takeEndOffsetToReport(key)
+      return { topicId, partition, leaderEpoch, flushedOffset, logEndOffset }
+    })
+    this.#unreportedFlushes.clear()
+    if (this.#session === null) return
+    const { connection, brokerEpoch } = this.#session
+    if (!connection.isOpen || brokerEpoch !== this.#context.brokerEpoch()) return
+    const { diskFull, diskFault } = this.#disk()
+    for (let start = 0; start < partitions.length; start += PARTITIONS_PER_REQUEST_MAX) {
+      const part = partitions.slice(start, start + PARTITIONS_PER_REQUEST_MAX)
+      connection.notify(flushNotification, { brokerEpoch, partitions: part, diskFull, diskFault })
+    }
+  }
+
+  // The pushes of a distant leader.
+
   get #standingMs(): number {
     return Math.min(STANDING_WINDOW_MS, Math.floor(this.#context.settings.replicaFetchWaitMaxMs / 2))
   }
@@ -546,48 +533,69 @@ export class ReplicaFetcher implements LeaderFetcher, LeaderLiveness {
     queueMicrotask(() => this.#continueAfter([]))
   }
 
-  /** Fetches again after log operations that the fetch loop does not await, such as the appends of pushed responses. */
-  #continueAfter(operations: readonly LogOperation[]): void {
-    for (const operation of operations)
-      operation.done
-        .then(() => this.#fetchAfterLogOperation(operation))
-        .catch((error: unknown) => this.#failProcess(error))
-    // Do not fetch while a response is still being written to the logs: the fetch that follows it will include these partitions.
-    if (this.#responsesBeingApplied === 0) this.maybeSendFetch()
+  // Consumers that read from these followers.
+
+  /** The first consumer read sends a fetch at once. The leader then responds to the waiting one, with the delayed high watermarks. */
+  onConsumerRead(): void {
+    // A read can still arrive after `stop`, and nothing would cancel its timer.
+    if (this.isIdle) return
+    const isFirst = this.#consumerReadAtMs === null
+    this.#consumerReadAtMs = this.#lastSentAtMs
+    if (!isFirst || !this.#isLeaderServing || !this.#sessionReader.isOpen) return
+    this.#mustRevokeDelay = true
+    const { clock } = this.#context.environment
+    this.#highWatermarkWait ??= {
+      done: deferred(),
+      timer: clock.setTimer(HIGH_WATERMARK_DELAY_MAX_MS, () => this.#endHighWatermarkWait()),
+    }
+    this.maybeSendFetch()
   }
 
-  /** Resolves when all operations have finished, or after LOG_WRITE_WAIT_MAX_MS. */
-  #whenApplied(operations: readonly LogOperation[]): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.#context.environment.clock.setTimer(LOG_WRITE_WAIT_MAX_MS, resolve)
-      let pendingCount = operations.length
-      for (const operation of operations) {
-        const onDone = (): void => {
-          this.#fetchAfterLogOperation(operation)
-          if (--pendingCount > 0) return
-          timer.cancel()
-          resolve()
-        }
-        operation.done.then(onDone, (error: unknown) => this.#failProcess(error))
-      }
-    })
+  get delayedHighWatermarks(): Promise<void> | null {
+    return this.#highWatermarkWait?.done.promise ?? null
   }
+
+  #endHighWatermarkWait(): void {
+    this.#highWatermarkWait?.timer.cancel()
+    this.#highWatermarkWait?.done.resolve()
+    this.#highWatermarkWait = null
+  }
+
+  // Signs of life, in both directions.
 
   /**
-   * Call when the logs have applied a response. Each partition goes on with its next pushed response, or is marked for the next request.
+   * Call several times a second. Sends the leader a keepalive while a slow disk or a large response keeps this broker from
+   * fetching. An unreachable leader gets none, so that it stops waiting for this follower.
+   * @returns whether the connection is lost, or a fetch response is overdue
    */
-  #fetchAfterLogOperation({ partitions }: LogOperation): void {
-    const next = new LogOperations()
-    for (const { key, role, truncatedBefore } of partitions) {
-      const records = role.logChanges.truncatedRecords - truncatedBefore
-      if (records > 0) this.#context.counters.topic(role.topicId).truncatedRecords += records
-      if (this.#continued.has(key)) this.#continued.onApplied(key, role, next)
-      // After a forced recovery, the follower stays out of the ISR until it has checked that its last batch equals the leader's. Only a
-      // response starts that check, and the leader sends none for an idle partition unless a request lists it again.
-      else if (role.stateMachine.awaitsComparison) this.#sessionReader.markForResending(key)
-      else this.#sessionReader.markForSending(key)
-    }
-    this.#continueAfter(next.started)
+  checkLeader(isReachable: boolean): boolean {
+    const { environment, settings } = this.#context
+    const nowMs = environment.clock.monotonicMs()
+    const waitMaxMs = settings.replicaFetchWaitMaxMs
+    if (isReachable && nowMs - this.#lastSentAtMs > waitMaxMs + KEEPALIVE_MARGIN_MS) this.sendKeepalive()
+    if (this.#lastSentAtMs - (this.#consumerReadAtMs ?? 0) > PROMPT_HIGH_WATERMARKS_MS)
+      this.#consumerReadAtMs = null
+    if (this.#connectionLostAtMs !== null) return true
+    const sinceMs = this.#awaitingResponseSinceMs
+    return sinceMs !== null && nowMs - sinceMs > waitMaxMs + RESPONSE_OVERDUE_AFTER_MS
+  }
+
+  /** Tells the leader that this broker is alive, and in what state its disk is. */
+  sendKeepalive(): void {
+    if (!this.#session?.connection.isOpen) return
+    const { connection, brokerEpoch } = this.#session
+    const { diskFull, diskFault } = this.#disk()
+    this.#lastSentAtMs = this.#context.environment.clock.monotonicMs()
+    connection.notify(flushNotification, { brokerEpoch, partitions: [], diskFull, diskFault })
+  }
+
+  /** When the leader last responded; initially, when this fetcher was created. */
+  get heardAtMs(): number {
+    return this.#lastResponseAtMs
+  }
+
+  get connectionLostAtMs(): number | null {
+    return this.#connectionLostAtMs
   }
 
   #disk(): FollowerDisk {

@@ -15,8 +15,9 @@ import {
   type TopicPartition,
 } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import { PeerRequestBatcher } from '../cluster/peers.ts'
-import type { LeaderQueryOptions } from '../requests/lag-meter.ts'
+import { PeerRequestBatcher, type Peers } from '../cluster/peers.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
 /** The wait for one lookup at a near leader. An offset commit waits for at most two: the one already in flight, and its own. */
 const LOOKUP_WAIT_MS = 400
@@ -25,6 +26,13 @@ const REQUEST_TIMEOUT_MS = 5_000
 
 interface Query extends TopicPartition {
   readonly endOfEpoch: LeaderEpoch | undefined
+}
+
+/** What a component needs to query a partition's leader, whether that is this broker or another. */
+export interface LeaderQueryOptions {
+  readonly environment: BrokerEnvironment
+  readonly registry: Pick<PartitionRegistry, 'find' | 'appliedImage'>
+  readonly peers: Peers
 }
 
 export class LogEndLookup {

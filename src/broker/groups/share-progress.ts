@@ -11,7 +11,8 @@ import { describeSharePartitions } from '../../formats/protocol/queues/share-pee
 import { type NodeId, type Offset, partitionKey, type TopicId } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { ShareBlockage } from '../../model/queues/share-state.ts'
-import type { Lag, LagMeter, LeaderQueryOptions } from '../requests/lag-meter.ts'
+import type { Lag, LagMeter } from '../requests/lag-meter.ts'
+import type { LeaderQueryOptions } from './log-end-lookup.ts'
 
 /** With the lag meter's own timeout, this stays well below Prometheus's default scrape timeout of 10 s. */
 const STATUS_TIMEOUT_MS = 1_000

@@ -3,42 +3,44 @@
 // `nextOffset` is how far the search has come. Matches are added to it as cuts, which here means copies of batches with only the matching
 // records.
 
-import type { TaskScope } from '../../base/async/task-scope.ts'
+import { toByteString } from '../../base/byte-string.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { AbortedBatches } from '../../core/log/aborted-transactions.ts'
+import type { ReadonlyEpochHistory } from '../../core/log/epoch-history.ts'
 import { cutByKey } from '../../formats/record/batch-cut.ts'
-import { batchSizeOf, leaderEpochOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
+import {
+  baseOffsetOf,
+  batchSizeOf,
+  HEADER_BYTES,
+  leaderEpochOf,
+  nextOffsetOf,
+  recordsCountOf,
+  updateCrc,
+  writeLastOffsetDelta,
+} from '../../formats/record/batch-format.ts'
+import { EMPTY_BATCH_OFFSETS_MAX, emptyBatch } from '../../formats/record/empty-batch.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
-import type { ReadBuffers } from '../../io/storage/segment/read-buffers.ts'
 import { READ_MIN_BYTES } from '../../io/storage/segment/segment-reader.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { Offset } from '../../model/ids.ts'
-import type { BrokerCounters } from '../common/broker-counters.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { LeaderEpoch, Offset } from '../../model/ids.ts'
+import type { BrokerContext } from '../cluster/broker-context.ts'
 import { ScanQueue } from '../partition/hidden-offsets.ts'
 import type { Partition } from '../partition/partition.ts'
 import {
   type ConsumerBound,
+  type ReadLimit,
   type ReadRequest,
   type ReadResult,
   type Replica,
   requireSameLog,
 } from '../partition/replica-read.ts'
-import { ErasureLookup, type Erasures } from './erasure-lookup.ts'
-import type { FilteredPage } from './filtered-page.ts'
-import type { KeyFilter } from './key-filter.ts'
+import { ErasureLookup, type Erasures } from './unerased-log.ts'
 
 /** A step ends with the batch that reaches this size after decompression. Then the event loop gets a turn (SEC-14). */
 export const SCAN_STEP_MAX_BYTES = 1024 * 1024
 const INDEX_CANDIDATES_MAX = 4_096
 /** Each read of an offset from the index is a seek, so this limit keeps a step below a second on a spinning disk. */
 const INDEXED_READS_MAX = 64
-
-export interface KeyFilterServices {
-  readonly environment: Pick<BrokerEnvironment, 'clock' | 'cpu' | 'process'>
-  readonly tasks: TaskScope
-  readonly counters: BrokerCounters
-  readonly readBuffers?: ReadBuffers
-}
 
 export interface KeyScan extends Pick<ReadRequest, 'maxBytes' | 'atLeastOneBatch' | 'waitsForStore'> {
   readonly partition: Partition
@@ -62,13 +64,13 @@ interface ScanStep extends KeyScan {
 }
 
 export class KeyScanner {
-  readonly #services: KeyFilterServices
+  readonly #context: BrokerContext
   readonly #queue = new ScanQueue()
   readonly #erasures = new ErasureLookup()
   #bytesSinceYield = 0
 
-  constructor(services: KeyFilterServices) {
-    this.#services = services
+  constructor(context: BrokerContext) {
+    this.#context = context
   }
 
   /**
@@ -126,7 +128,7 @@ export class KeyScanner {
 
   /** Filters the batches of one read. The queue runs one such call at a time. */
   async #filterInTurn(step: ScanStep, read: ReadResult): Promise<void> {
-    const { environment, counters, readBuffers } = this.#services
+    const { environment, counters, directory } = this.#context
     if (this.#bytesSinceYield >= SCAN_STEP_MAX_BYTES) {
       await new Promise<void>((resolve) => environment.clock.afterPendingIo(resolve))
       this.#bytesSinceYield = 0
@@ -141,7 +143,7 @@ export class KeyScanner {
       if (!(thrown instanceof VltavaError) || page.nextOffset === startOffset) throw thrown
       page.isFull = true
     }
-    readBuffers?.recycle(read.batches)
+    directory.readBuffers.recycle(read.batches)
     const scannedBytes = bytesLeft - step.bytesLeft
     this.#bytesSinceYield += scannedBytes
     step.filter.scannedBytes += scannedBytes
@@ -161,7 +163,7 @@ export class KeyScanner {
       const nextOffset = nextOffsetOf(batch, 0)
       if (aborted.isHidden(batch, 0)) step.bytesLeft -= batch.length
       else if (nextCandidate(step) < nextOffset) {
-        const { cuts, openedBytes } = cutByKey(batch, groupOf, this.#services.environment.cpu)
+        const { cuts, openedBytes } = cutByKey(batch, groupOf, this.#context.environment.cpu)
         step.bytesLeft -= openedBytes
         for (const cut of cuts.values()) page.add(cut)
       }
@@ -187,4 +189,113 @@ function requireUnchangedLog(step: ScanStep): void {
   requireSameLog(step.replica, step)
   if (step.replica.log.logStartOffset > step.page.nextOffset)
     throw new VltavaError('OFFSET_NOT_AVAILABLE', 'Records were deleted during the read; try again.')
+}
+
+/** The distinct keys that a fetch or a read names. The broker then returns only the records with one of those keys. */
+export class KeyFilter {
+  readonly keys: readonly Uint8Array[]
+  readonly keyStrings: ReadonlySet<string>
+  /** The bytes of the batches that were opened for this request alone. They count against the client's quota. */
+  scannedBytes = 0
+
+  /** @throws VltavaError INVALID_REQUEST */
+  constructor(keys: readonly Uint8Array[]) {
+    if (keys.length === 0)
+      throw new VltavaError(
+        'INVALID_REQUEST',
+        'A filter needs at least one key. Leave out "keys" to read all records.',
+      )
+    const unique = new Map(keys.map((key) => [toByteString(key), key]))
+    this.keys = [...unique.values()]
+    this.keyStrings = new Set(unique.keys())
+  }
+}
+
+interface PageLimit extends ReadLimit {
+  /** The page ends with the batch that reaches this count. Default: no limit. */
+  readonly maxRecords?: number
+}
+
+interface PageBatch {
+  /** null for an empty batch. */
+  readonly cut: Uint8Array | null
+  readonly baseOffset: Offset
+  nextOffset: Offset
+  readonly leaderEpoch: LeaderEpoch
+}
+
+/**
+ * The result of a filtered read in one partition: the matching records, in batches that cover every offset that was searched. To a client
+ * it looks like a compacted log, so positions advance and divergence is detected as without a filter.
+ */
+export class FilteredPage {
+  /** The page has every matching record from its start up to this offset. */
+  nextOffset: Offset
+  recordsCount = 0
+  /** A full page takes no more records, so it must not skip any offset either. */
+  isFull = false
+  readonly #limit: PageLimit
+  readonly #batches: PageBatch[] = []
+  #cutBytes = 0
+
+  constructor(startOffset: Offset, limit: PageLimit) {
+    this.nextOffset = startOffset
+    this.#limit = limit
+  }
+
+  /** Adds all matching records of the batch that contains `nextOffset`, if they fit. The cut is not modified. */
+  add(cut: Uint8Array): void {
+    const { maxBytes, atLeastOneBatch, maxRecords = Number.POSITIVE_INFINITY } = this.#limit
+    this.isFull ||= this.#cutBytes + cut.length > maxBytes && !(atLeastOneBatch && this.#cutBytes === 0)
+    if (this.isFull) return
+    const baseOffset = baseOffsetOf(cut, 0)
+    // The key index gives the offsets of records, not of batches, so an earlier skip may have ended inside this batch.
+    while (this.#batches.length > 0 && this.#batches.at(-1)!.baseOffset >= baseOffset) this.#batches.pop()
+    const previous = this.#batches.at(-1)
+    if (previous !== undefined) previous.nextOffset = baseOffset
+    this.nextOffset = nextOffsetOf(cut, 0)
+    this.#batches.push({ cut, baseOffset, nextOffset: this.nextOffset, leaderEpoch: leaderEpochOf(cut, 0) })
+    this.#cutBytes += cut.length
+    this.recordsCount += recordsCountOf(cut, 0)
+    this.isFull = this.recordsCount >= maxRecords
+  }
+
+  /** Covers offsets without a match, which are all of one leader epoch. */
+  skipTo(endOffset: Offset, leaderEpoch: LeaderEpoch): void {
+    while (this.nextOffset < endOffset && !this.isFull) {
+      let last = this.#batches.at(-1)
+      if (last?.leaderEpoch !== leaderEpoch || last.nextOffset - last.baseOffset >= EMPTY_BATCH_OFFSETS_MAX) {
+        last = { cut: null, baseOffset: this.nextOffset, nextOffset: this.nextOffset, leaderEpoch }
+        this.#batches.push(last)
+      }
+      last.nextOffset = Math.min(endOffset, last.baseOffset + EMPTY_BATCH_OFFSETS_MAX)
+      this.nextOffset = last.nextOffset
+    }
+  }
+
+  /** Like `skipTo`, for offsets whose batches were not read. The history must know the epoch of `nextOffset`. */
+  skipAcrossEpochs(endOffset: Offset, epochs: ReadonlyEpochHistory): void {
+    while (this.nextOffset < endOffset && !this.isFull) {
+      const leaderEpoch = epochs.epochAt(this.nextOffset)
+      this.skipTo(Math.min(endOffset, epochs.endOffsetFor(leaderEpoch, endOffset)!.endOffset), leaderEpoch)
+    }
+  }
+
+  toBatches(cpu: ChecksumsAndCodecs): readonly Uint8Array[] {
+    if (this.#batches.length === 0) return []
+    const bytes = new Uint8Array(
+      this.#batches.reduce((sum, { cut }) => sum + (cut?.length ?? HEADER_BYTES), 0),
+    )
+    let at = 0
+    for (const batch of this.#batches) {
+      const source = batch.cut ?? emptyBatch(batch, cpu)
+      bytes.set(source, at)
+      if (batch.cut !== null) {
+        writeLastOffsetDelta(bytes, at, batch.nextOffset - batch.baseOffset - 1)
+        updateCrc(bytes.subarray(at, at + source.length), cpu)
+      }
+      at += source.length
+    }
+    return [bytes]
+  }
 }

@@ -6,28 +6,21 @@
 // itself and gets any error from there.
 import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
+import { LinkedQueue, QueueNode } from '../../base/linked-queue.ts'
 import { AbortedBatches } from '../../core/log/aborted-transactions.ts'
 import { cutByKey, mergeCuts } from '../../formats/record/batch-cut.ts'
 import { baseOffsetOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import type { ParkedFetches, PartitionWatcher } from '../partition/delayed-requests.ts'
+import { MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'
+import type { BrokerContext } from '../cluster/broker-context.ts'
+import { ParkedFetches, type PartitionWatcher } from '../partition/delayed-requests.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ConsumerBound, ReadResult, Replica } from '../partition/replica-read.ts'
-import type { FilteredPage } from './filtered-page.ts'
-import type { KeyFilter } from './key-filter.ts'
-import { eachBatch, type KeyFilterServices, SCAN_STEP_MAX_BYTES } from './key-scanner.ts'
-import type { WatchedKey, WatchedKeys } from './watched-keys.ts'
+import { eachBatch, type FilteredPage, type KeyFilter, SCAN_STEP_MAX_BYTES } from './key-scanner.ts'
 
 /** Records, and keys that no fetch uses, are kept for one to two of these intervals. That is enough for a reader's next request. */
-export const KEY_SWEEP_INTERVAL_MS = 5_000
-
-export interface KeyWatchOptions extends KeyFilterServices {
-  readonly partition: Partition
-  readonly isolation: ConsumerBound
-  readonly watchedKeys: WatchedKeys
-  readonly onClosed: () => void
-}
+const KEY_SWEEP_INTERVAL_MS = 5_000
 
 /** How far the watch has read. Each reset replaces this object, which invalidates the read in flight. */
 interface WatchPosition {
@@ -40,7 +33,11 @@ interface WatchPosition {
 }
 
 export class KeyWatch implements PartitionWatcher {
-  readonly #options: KeyWatchOptions
+  readonly #context: BrokerContext
+  readonly #partition: Partition
+  readonly #isolation: ConsumerBound
+  readonly #watchedKeys: WatchedKeys
+  readonly #onClosed: () => void
   readonly #tasks: TaskScope
   readonly #keys = new Map<string, WatchedKey>()
   readonly #update = new CoalescedTask(() => this.#catchUp())
@@ -48,11 +45,21 @@ export class KeyWatch implements PartitionWatcher {
   #position: WatchPosition | null = null
   #isClosed = false
 
-  constructor(options: KeyWatchOptions) {
-    this.#options = options
-    this.#tasks = options.tasks.child()
+  constructor(
+    context: BrokerContext,
+    partition: Partition,
+    isolation: ConsumerBound,
+    watchedKeys: WatchedKeys,
+    onClosed: () => void,
+  ) {
+    this.#context = context
+    this.#partition = partition
+    this.#isolation = isolation
+    this.#watchedKeys = watchedKeys
+    this.#onClosed = onClosed
+    this.#tasks = context.tasks.child()
     this.#scheduleSweep()
-    options.partition.highWatermarkWaiters.watch(this)
+    partition.highWatermarkWaiters.watch(this)
   }
 
   /** A fetch counts once for each of its keys. */
@@ -71,7 +78,7 @@ export class KeyWatch implements PartitionWatcher {
     const position = this.#currentPosition()
     if (position === null) return null
     for (const name of filter.keyStrings) {
-      const key = this.#keys.get(name) ?? this.#options.watchedKeys.create(name.length, position.offset)
+      const key = this.#keys.get(name) ?? this.#watchedKeys.create(name.length, position.offset)
       if (key === null) return null
       key.isUsed = true
       this.#keys.set(name, key)
@@ -92,7 +99,7 @@ export class KeyWatch implements PartitionWatcher {
    */
   fill(page: FilteredPage, filter: KeyFilter, endOffset: Offset): boolean {
     const keys = this.#keysKnownFrom(filter, page.nextOffset)
-    const { epochs } = this.#options.partition.log
+    const { epochs } = this.#partition.log
     if (keys === null || epochs.epochAt(page.nextOffset) < 0) return false
     for (const [baseOffset, cuts] of cutsAfter(keys, page.nextOffset)) {
       page.skipAcrossEpochs(Math.min(baseOffset, endOffset), epochs)
@@ -106,7 +113,6 @@ export class KeyWatch implements PartitionWatcher {
   /** The filter's keys, if the watch has all their records from the offset up to its own position; otherwise null. */
   #keysKnownFrom(filter: KeyFilter, offset: Offset): readonly WatchedKey[] | null {
     if (this.#currentPosition() === null) return null
-    const { watchedKeys, partition } = this.#options
     const keys: WatchedKey[] = []
     for (const name of filter.keyStrings) {
       const key = this.#keys.get(name)
@@ -114,8 +120,8 @@ export class KeyWatch implements PartitionWatcher {
       key.isUsed = true
       // A record that compaction or an erasure may have removed must not come back. No record from `unerasedFrom` on is erased. Dropping
       // cuts raises `knownFrom`, the offset from which the watch has all records of the key.
-      watchedKeys.dropCutsBelow(key, partition.log.compaction.compactedBelow)
-      watchedKeys.dropCutsBelow(key, partition.keyIndex?.unerasedFrom ?? 0)
+      this.#watchedKeys.dropCutsBelow(key, this.#partition.log.compaction.compactedBelow)
+      this.#watchedKeys.dropCutsBelow(key, this.#partition.keyIndex?.unerasedFrom ?? 0)
       if (key.knownFrom > offset) return null
       keys.push(key)
     }
@@ -133,32 +139,35 @@ export class KeyWatch implements PartitionWatcher {
   #servingReplica(): Replica | undefined {
     // A partition has stepped aside once a periodic check has confirmed that its lease has expired. A follower's `unavailableError` is null
     // while it may serve consumers.
-    if (this.#isClosed || this.#options.partition.hasSteppedAside) return undefined
-    const { leader, follower } = this.#options.partition
+    if (this.#isClosed || this.#partition.hasSteppedAside) return undefined
+    const { leader, follower } = this.#partition
     const replica = follower?.replica
     return leader ?? (replica?.unavailableError(replica.highWatermark) === null ? replica : undefined)
   }
 
   #reset(): void {
     const replica = this.#servingReplica()
-    const offset = replica?.bounds[this.#options.isolation] ?? 0
+    const offset = replica?.bounds[this.#isolation] ?? 0
     this.#position =
       replica === undefined
         ? null
         : { replica, truncations: replica.truncations, offset, offsetAtLastSweep: offset, isReading: false }
     for (const key of this.#keys.values()) {
-      this.#options.watchedKeys.dropCutsBelow(key, Number.POSITIVE_INFINITY)
+      this.#watchedKeys.dropCutsBelow(key, Number.POSITIVE_INFINITY)
       key.knownFrom = offset
       key.waiters.wakeAll()
     }
   }
 
   #catchUp(): void {
-    const { partition, isolation } = this.#options
     // Close the watch now if the partition has no role, because it would not report that it closes.
-    if (partition.leader === null && partition.follower === null) this.#close()
+    if (this.#partition.leader === null && this.#partition.follower === null) this.#close()
     const position = this.#currentPosition()
-    if (position === null || position.isReading || position.offset >= position.replica.bounds[isolation])
+    if (
+      position === null ||
+      position.isReading ||
+      position.offset >= position.replica.bounds[this.#isolation]
+    )
       return
     position.isReading = true
     this.#tasks.spawn({ name: 'key-watch-read', onError: 'fatal' }, (run) =>
@@ -172,7 +181,8 @@ export class KeyWatch implements PartitionWatcher {
   }
 
   async #readToEnd(position: WatchPosition): Promise<void> {
-    const { isolation, environment, readBuffers } = this.#options
+    const { environment, directory } = this.#context
+    const isolation = this.#isolation
     const { replica } = position
     while (position === this.#currentPosition() && position.offset < replica.bounds[isolation]) {
       const { offset } = position
@@ -185,7 +195,7 @@ export class KeyWatch implements PartitionWatcher {
       const read = pending instanceof Promise ? await pending : pending
       if (position !== this.#currentPosition()) return
       this.#dispatch(position, read)
-      readBuffers?.recycle(read.batches)
+      directory.readBuffers.recycle(read.batches)
       // A follower's bound can lie inside a batch, which is readable only once the bound has moved.
       if (position.offset === offset && read.bounds[isolation] === replica.bounds[isolation]) break
       if (position.offset < replica.bounds[isolation])
@@ -196,8 +206,8 @@ export class KeyWatch implements PartitionWatcher {
 
   /** Keeps the records of the watched keys from a read, wakes their readers, and advances the position. */
   #dispatch(position: WatchPosition, read: ReadResult): void {
-    const { environment, partition, watchedKeys } = this.#options
-    const counters = this.#options.counters.topic(partition.topicId)
+    const { environment } = this.#context
+    const counters = this.#context.counters.topic(this.#partition.topicId)
     const aborted = new AbortedBatches(read.aborted)
     let bytesLeft = SCAN_STEP_MAX_BYTES
     for (const batch of eachBatch(read)) {
@@ -207,7 +217,7 @@ export class KeyWatch implements PartitionWatcher {
         bytesLeft -= openedBytes
         counters.filterWatchedBytes += openedBytes
         for (const [key, cut] of cuts) {
-          watchedKeys.addCut(key, cut)
+          this.#watchedKeys.addCut(key, cut)
           counters.filterWakeups += key.waiters.size
           key.waiters.wakeAll()
         }
@@ -224,12 +234,11 @@ export class KeyWatch implements PartitionWatcher {
 
   /** Drops the records from before the previous sweep, and the keys that no fetch has used since. Without keys, the watch closes. */
   #sweep(): void {
-    const { watchedKeys } = this.#options
     const position = this.#position
     for (const [name, key] of this.#keys) {
-      watchedKeys.dropCutsBelow(key, position?.offsetAtLastSweep ?? 0)
+      this.#watchedKeys.dropCutsBelow(key, position?.offsetAtLastSweep ?? 0)
       if (!key.isUsed && key.waiters.isEmpty) {
-        watchedKeys.release(key)
+        this.#watchedKeys.release(key)
         this.#keys.delete(name)
       }
       key.isUsed = false
@@ -241,14 +250,13 @@ export class KeyWatch implements PartitionWatcher {
 
   #close(): void {
     if (this.#isClosed) return
-    const { partition, watchedKeys, onClosed } = this.#options
     this.#isClosed = true
     this.#tasks.cancel()
-    partition.highWatermarkWaiters.unwatch(this)
+    this.#partition.highWatermarkWaiters.unwatch(this)
     this.#reset()
-    for (const key of this.#keys.values()) watchedKeys.release(key)
+    for (const key of this.#keys.values()) this.#watchedKeys.release(key)
     this.#keys.clear()
-    onClosed()
+    this.#onClosed()
   }
 }
 
@@ -262,4 +270,82 @@ function cutsAfter(keys: readonly WatchedKey[], offset: Offset): readonly [Offse
       byBatch.set(baseOffset, [...(byBatch.get(baseOffset) ?? []), bytes])
     }
   return [...byBatch].toSorted(([a], [b]) => a - b)
+}
+
+/** The most cuts of one key. A reader that is further behind reads the log, where so many matches are worth a scan. */
+const CUTS_PER_KEY_MAX = 256
+/** Keys cannot be evicted, so they must leave some of the budget for records. */
+const KEYS_BUDGET_FRACTION = 3 / 4
+
+interface WatchedKey {
+  readonly sizeBytes: number
+  readonly waiters: ParkedFetches
+  /** `cuts` has every record of the key from this offset on, as far as the partition has been searched for watched keys. */
+  knownFrom: Offset
+  /** Oldest first. */
+  readonly cuts: QueueNode<{ readonly key: WatchedKey; readonly bytes: Uint8Array }>[]
+  /** Whether a fetch has read the key since the last periodic search for unused keys. */
+  isUsed: boolean
+}
+
+/**
+ * The keys that filtered fetches wait for, each with its newest cuts, within the memory budget `key_filters`. When the budget is full, the
+ * oldest cuts are dropped.
+ */
+export class WatchedKeys {
+  count = 0
+  readonly #limitBytes: number
+  /** The cuts of all keys, oldest first. */
+  readonly #cuts = new LinkedQueue<WatchedKey['cuts'][number]['value']>()
+  #keyBytes = 0
+  #cutBytes = 0
+
+  constructor(limitBytes: number) {
+    this.#limitBytes = limitBytes
+  }
+
+  get memory(): MemoryUse {
+    return { usedBytes: this.#keyBytes + this.#cutBytes, limitBytes: this.#limitBytes }
+  }
+
+  /** Returns null if the budget is exhausted. */
+  create(keyBytes: number, knownFrom: Offset): WatchedKey | null {
+    const sizeBytes = MEMORY_BYTES_PER_ITEM.watchedKey + keyBytes
+    if (this.#keyBytes + sizeBytes > this.#limitBytes * KEYS_BUDGET_FRACTION) return null
+    this.#keyBytes += sizeBytes
+    this.count++
+    this.#evict()
+    return { sizeBytes, waiters: new ParkedFetches(), knownFrom, cuts: [], isUsed: true }
+  }
+
+  release(key: WatchedKey): void {
+    this.dropCutsBelow(key, Number.POSITIVE_INFINITY)
+    this.#keyBytes -= key.sizeBytes
+    this.count--
+  }
+
+  addCut(key: WatchedKey, bytes: Uint8Array): void {
+    const node = new QueueNode({ key, bytes })
+    this.#cuts.add(node)
+    this.#cutBytes += MEMORY_BYTES_PER_ITEM.watchedBatch + bytes.length
+    if (key.cuts.push(node) > CUTS_PER_KEY_MAX) this.#dropOldestCut(key)
+    this.#evict()
+  }
+
+  dropCutsBelow(key: WatchedKey, offset: Offset): void {
+    while (key.cuts.length > 0 && nextOffsetOf(key.cuts[0]!.value.bytes, 0) <= offset)
+      this.#dropOldestCut(key)
+  }
+
+  #evict(): void {
+    while (this.#keyBytes + this.#cutBytes > this.#limitBytes)
+      this.#dropOldestCut(this.#cuts.first!.value.key)
+  }
+
+  #dropOldestCut(key: WatchedKey): void {
+    const node = key.cuts.shift()!
+    this.#cuts.delete(node)
+    this.#cutBytes -= MEMORY_BYTES_PER_ITEM.watchedBatch + node.value.bytes.length
+    key.knownFrom = nextOffsetOf(node.value.bytes, 0)
+  }
 }

@@ -24,7 +24,6 @@ import type { PartitionLog } from '../../io/storage/partition-log/partition-log.
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { Offset } from '../../model/ids.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
-import type { PointGuard } from '../common/point-guard.ts'
 import type { LocalStartLoader } from './remote-replica.ts'
 import type { ReadableFollower } from './replica-read.ts'
 import type { RoleContext, RoleHost, TopicLimits } from './role-context.ts'
@@ -308,11 +307,8 @@ export class FollowerLogChanges {
   }
 
   #protectPoint(offset: Offset, reason: string): Promise<void> | null {
-    const log = this.#log
-    return this.#context.pointGuard.beforeDiscard(this.#host.key, offset, reason, {
-      log,
-      isCancelled: () => this.#replica.hasEnded,
-    })
+    const source = { log: this.#log, isCancelled: () => this.#replica.hasEnded }
+    return this.#context.pointGuard.beforeDiscard(this.#host.key, offset, reason, source)
   }
 
   /**

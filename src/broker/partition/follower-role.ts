@@ -480,7 +480,7 @@ const COMPARISON_TIMEOUT_MS = 5_000
  * notice that their metadata differs, and do not replicate from each other. A forced recovery gives them the same metadata again. So a log
  * from before a forced recovery is compared before it may join the ISR.
  *
- * The checksums are compared. They cover the producer and the timestamps too, so two histories do not match by chance.
+ * The comparison is by checksums, which cover the producer and the timestamps too, so two histories do not match by chance.
  * @returns `incomparable` if this log's batch is corrupt, if either disk lacks the batch, or if compaction may have changed the log;
  * `failed` after any other error
  */

@@ -117,47 +117,6 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     return replicaBounds(this.log, this.highWatermark)
   }
 
-  /**
-   * Retention and DeleteRecords may delete the records below this offset. They normally stop at an open transaction. They do not
-   * while the disk of a replica is full, because the coordinator may need free space to end that transaction.
-   */
-  get deletableBelow(): Offset {
-    const { log, highWatermark } = this
-    const offset = log.transactions.deletableBelow(highWatermark)
-    return offset === highWatermark || this.isAnyDiskFull ? highWatermark : offset
-  }
-
-  get isAnyDiskFull(): boolean {
-    return this.log.isDiskFull || this.isFollowerDiskFull
-  }
-
-  get isFollowerDiskFull(): boolean {
-    const { followerLiveness } = this.#context
-    return this.stateMachine
-      .describeReplicas()
-      .some(({ replicaId }) => followerLiveness.isDiskFull(replicaId))
-  }
-
-  /** Whether a consumer at `offset` may be redirected to the standby. A silent standby may be dead, even if it looks caught up. */
-  canStandbyServe(standbyId: NodeId, offset: Offset, lagMaxMs: number): boolean {
-    const { followerLiveness, environment } = this.#context
-    if (followerLiveness.silentMs(standbyId) > followerLiveness.silenceUntilDownMs) return false
-    const leader = { logEndOffset: this.stateMachine.logEndOffset, nowMs: environment.clock.monotonicMs() }
-    return (
-      !followerLiveness.isDiskFull(standbyId) &&
-      this.stateMachine.standbys.isCurrent(standbyId, offset, leader, lagMaxMs)
-    )
-  }
-
-  /** The observers and standbys that are alive, but lack records below `endOffset`. They serve consumers although no commit waits for them. */
-  observersBehind(endOffset: Offset): readonly NodeId[] {
-    const { followerLiveness } = this.#context
-    return [...this.stateMachine.describeReplicas(), ...this.stateMachine.standbys.all]
-      .filter(({ isObserver, logEndOffset }) => isObserver && logEndOffset < endOffset)
-      .map(({ replicaId }) => replicaId)
-      .filter((replicaId) => followerLiveness.silentMs(replicaId) <= followerLiveness.silenceUntilDownMs)
-  }
-
   checkPosition({ fetchOffset, lastFetchedEpoch }: FetchPosition): ReadError | DivergingEpoch | null {
     return this.stateMachine.checkRead(fetchOffset, lastFetchedEpoch)
   }
@@ -363,6 +322,47 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     this.#pendingFlushes?.release(Number.POSITIVE_INFINITY)
     const ended = 'The leadership ended before all replicas had deleted the records; try again.'
     this.pendingDeletions.failAll(new VltavaError('NOT_LEADER_OR_FOLLOWER', ended))
+  }
+
+  /**
+   * Retention and DeleteRecords may delete the records below this offset. They normally stop at an open transaction. They do not
+   * while the disk of a replica is full, because the coordinator may need free space to end that transaction.
+   */
+  get deletableBelow(): Offset {
+    const { log, highWatermark } = this
+    const offset = log.transactions.deletableBelow(highWatermark)
+    return offset === highWatermark || this.isAnyDiskFull ? highWatermark : offset
+  }
+
+  get isAnyDiskFull(): boolean {
+    return this.log.isDiskFull || this.isFollowerDiskFull
+  }
+
+  get isFollowerDiskFull(): boolean {
+    const { followerLiveness } = this.#context
+    return this.stateMachine
+      .describeReplicas()
+      .some(({ replicaId }) => followerLiveness.isDiskFull(replicaId))
+  }
+
+  /** Whether a consumer at `offset` may be redirected to the standby. A silent standby may be dead, even if it looks caught up. */
+  canStandbyServe(standbyId: NodeId, offset: Offset, lagMaxMs: number): boolean {
+    const { followerLiveness, environment } = this.#context
+    if (followerLiveness.silentMs(standbyId) > followerLiveness.silenceUntilDownMs) return false
+    const leader = { logEndOffset: this.stateMachine.logEndOffset, nowMs: environment.clock.monotonicMs() }
+    return (
+      !followerLiveness.isDiskFull(standbyId) &&
+      this.stateMachine.standbys.isCurrent(standbyId, offset, leader, lagMaxMs)
+    )
+  }
+
+  /** The observers and standbys that are alive, but lack records below `endOffset`. They serve consumers although no commit waits for them. */
+  observersBehind(endOffset: Offset): readonly NodeId[] {
+    const { followerLiveness } = this.#context
+    return [...this.stateMachine.describeReplicas(), ...this.stateMachine.standbys.all]
+      .filter(({ isObserver, logEndOffset }) => isObserver && logEndOffset < endOffset)
+      .map(({ replicaId }) => replicaId)
+      .filter((replicaId) => followerLiveness.silentMs(replicaId) <= followerLiveness.silenceUntilDownMs)
   }
 
   /** Lists the ISR members that have not reached the offset, for the error message of a produce timeout. */

@@ -19,7 +19,7 @@ import type { LogConflict } from '../../model/log-conflict.ts'
 import type { BrokerContext } from '../cluster/broker-context.ts'
 
 /** A follower's refusal to discard its committed records from `offset` to `highWatermark`. */
-export interface RefusedTruncation {
+interface RefusedTruncation {
   readonly leaderId: NodeId
   readonly leaderEpoch: LeaderEpoch
   readonly offset: Offset

@@ -29,7 +29,7 @@ export interface ReconcileTask {
   run(): Promise<boolean>
 }
 
-export interface PartitionSchedulerOptions {
+interface PartitionSchedulerOptions {
   /** Returns the partition's next task, or null if it has reached its target state. Must have no side effects. */
   readonly nextReconcileTask: (key: PartitionKey) => ReconcileTask | null
   /** Called if a task throws. No further tasks start. */

@@ -18,8 +18,12 @@ import type { PendingResponse } from '../../io/net/pending-response.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { SHARE_FETCH_WAIT_MAX_MS } from '../../model/limits.ts'
 import { toPartitionError } from '../common/partition-error.ts'
-import type { FetchConnection, ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
-import { type ResponseMemoryReservation, retainedBytes } from '../fetch/response-memory-reservation.ts'
+import {
+  type FetchConnection,
+  type ResponseMemoryBudget,
+  type ResponseMemoryReservation,
+  retainedBytes,
+} from '../fetch/response-memory-budget.ts'
 import { isStoreUnavailable, toConsumerError } from '../object-storage/reads/read-errors.ts'
 import { fairShare, type MemberDemand } from './fair-share.ts'
 import type { ParkedShareFetch } from './fetch-turns.ts'

@@ -7,7 +7,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
-import { retainedBytes } from '../fetch/response-memory-reservation.ts'
+import { retainedBytes } from '../fetch/response-memory-budget.ts'
 import { UnerasedLog, type UnerasedRead } from '../key-filter/unerased-log.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { consumerBound } from '../partition/replica-read.ts'
@@ -217,13 +217,6 @@ function findBatch(batches: readonly ReadBatch[], offset: Offset): ReadBatch | n
 }
 
 /** A leader's log as its queues see it. */
-export function queueLog(
-  { environment: { cpu }, registry }: Pick<FeatureContext, 'environment' | 'registry'>,
-  role: LeaderRole,
-): UnerasedLog {
-  return new UnerasedLog({
-    replica: role,
-    partition: registry.find(partitionKey(role.topicId, role.partition)),
-    cpu,
-  })
+export function queueLog({ registry }: Pick<FeatureContext, 'registry'>, role: LeaderRole): UnerasedLog {
+  return new UnerasedLog(role, registry.find(partitionKey(role.topicId, role.partition)))
 }

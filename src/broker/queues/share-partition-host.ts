@@ -47,7 +47,7 @@ import type { ParkedFetches, PartitionWatcher } from '../partition/delayed-reque
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { Partition } from '../partition/partition.ts'
 import { blockingTransaction, consumerBound } from '../partition/replica-read.ts'
-import type { ListOffsetsHandler } from '../requests/list-offsets-flow.ts'
+import type { ListOffsetsHandler } from '../requests/list-offsets.ts'
 import { BlockageTracker } from './blockage-tracker.ts'
 import { DeadLetterWriter } from './dead-letter-writer.ts'
 import { FetchTurns } from './fetch-turns.ts'

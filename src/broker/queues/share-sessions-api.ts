@@ -19,7 +19,7 @@ import type {
   SharePauseReason,
   ShareSummary,
 } from '../../model/queues/share-state.ts'
-import type { FetchWindow } from '../fetch/fetch-window.ts'
+import type { FetchWindow } from '../fetch/fetch-sessions.ts'
 import type { FetchConnection } from '../fetch/response-memory-budget.ts'
 
 export interface ShareFetchPartition extends TopicPartition {

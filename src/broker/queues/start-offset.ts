@@ -1,7 +1,7 @@
 import type { Offset, TopicPartition } from '../../model/ids.ts'
 import type { QueuePolicy, QueueStart } from '../../model/queues/queue-policy.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
-import type { ListOffsetsHandler } from '../requests/list-offsets-flow.ts'
+import type { ListOffsetsHandler } from '../requests/list-offsets.ts'
 
 /**
  * Returns the offset at which a queue begins in a partition for which it has no stored state: the log start, the latest offset for its

@@ -53,7 +53,7 @@ type Request = RequestOf<typeof describeConfigs>
 type Response = ResponseOf<typeof describeConfigs>
 type ConfigEntry = Response['configs'][number]
 
-export interface NodeConfigSources {
+interface NodeConfigSources {
   readonly nodeId: NodeId
   readonly image: ClusterImage
   readonly currentSettings: CurrentSettings

@@ -2,19 +2,27 @@
 // they subtract the hidden offsets (transaction markers, aborted and erased records), and find the age of the oldest unread record. With
 // `relay`, partitions that this broker does not lead are measured by their leaders.
 import { settledWithin } from '../../base/async/settled-within.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { startOfLaterEpochs } from '../../core/log/epoch-history.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { measureLag } from '../../formats/protocol/groups/measure-lag.ts'
-import { type Offset, partitionKey } from '../../model/ids.ts'
-import type { Peers } from '../cluster/peers.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import { mayHaveErasedFrom, mayHideOffsetsFrom } from '../partition/hidden-offsets.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { blockingTransaction, isOnlyRemote } from '../partition/replica-read.ts'
-import { HiddenLagCache, type HiddenLagLookup } from './hidden-lag.ts'
-import { RecordTimestampCache } from './record-times.ts'
+import { decompressRecords } from '../../formats/record/batch-compression.ts'
+import { batchSizeOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
+import { RecordCursor } from '../../formats/record/record-cursor.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { type Offset, type PartitionKey, partitionKey } from '../../model/ids.ts'
+import { CACHED_RECORD_TIMESTAMPS_MAX } from '../../model/limits.ts'
+import {
+  HIDDEN_SCAN_MAX_BYTES,
+  mayHaveErasedFrom,
+  mayHideOffsetsFrom,
+  scanHiddenOffsets,
+} from '../partition/hidden-offsets.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import type { HostingContext } from '../partition/partition-registry.ts'
+import { blockingTransaction, isOnlyRemote, type ReplicaBounds } from '../partition/replica-read.ts'
 
 /** Batch reads may start only within this time after the lag request arrived. */
 const READ_BUDGET_MS = 1_000
@@ -30,21 +38,18 @@ type ConsumerPosition = Request['positions'][number]
 type Tier = 'local' | 'remote'
 export type Lag = NonNullable<ResponseOf<typeof measureLag>['lags'][number]>
 
-/** What a component needs to query a partition's leader, whether that is this broker or another. */
-export interface LeaderQueryOptions {
-  readonly environment: BrokerEnvironment
-  readonly registry: Pick<PartitionRegistry, 'find' | 'appliedImage'>
-  readonly peers: Peers
-}
-
-interface LagMeasurement extends HiddenLagLookup {
+interface LagMeasurement {
+  readonly key: PartitionKey
+  readonly role: LeaderRole
+  readonly bounds: ReplicaBounds
+  readonly waitsForStore: boolean
   /** Moves on to the first record once the hidden offsets are known. */
   offset: Offset
   readonly result: { -readonly [Field in keyof Lag]: Lag[Field] }
 }
 
 export class LagMeter {
-  readonly #options: LeaderQueryOptions
+  readonly #context: HostingContext
   readonly #timestampCache: RecordTimestampCache
   readonly #hiddenLagCache = new HiddenLagCache()
   /** Serializes the reads of all requests, so that only one batch of each tier is in memory at a time. */
@@ -53,14 +58,14 @@ export class LagMeter {
     remote: Promise.resolve(),
   }
 
-  constructor(options: LeaderQueryOptions) {
-    this.#options = options
-    this.#timestampCache = new RecordTimestampCache(options.environment.cpu)
+  constructor(context: HostingContext) {
+    this.#context = context
+    this.#timestampCache = new RecordTimestampCache(context.environment.cpu)
   }
 
   /** Returns the consumer lag at each requested offset; null where unknown. Never rejects. */
   async measure({ positions, relay, skipsAges }: Request): Promise<readonly (Lag | null)[]> {
-    const { environment, registry, peers } = this.#options
+    const { environment, registry, peers } = this.#context
     const local = positions.map((position) => this.#measureLocally(position))
     const lags: (Lag | null)[] = local.map((entry) => entry?.result ?? null)
     const relayed = relay ? [...positions.keys()].filter((i) => local[i] === null) : []
@@ -97,12 +102,12 @@ export class LagMeter {
     )
     if (remote.length === 0) return [local]
     // Wait only briefly for the store. A relaying broker gives up after MEASUREMENT_TIMEOUT_MS, and would lose the lags in offsets too.
-    const { clock } = this.#options.environment
+    const { clock } = this.#context.environment
     return [local, settledWithin(clock, [this.#queueReads('remote', remote)], READ_BUDGET_MS)]
   }
 
   #queueReads(tier: Tier, waiting: readonly LagMeasurement[]): Promise<unknown> {
-    const { clock, log } = this.#options.environment
+    const { clock, log } = this.#context.environment
     const deadlineMs = clock.monotonicMs() + READ_BUDGET_MS
     this.#readQueues[tier] = this.#readQueues[tier]
       .then(() => this.#subtractHiddenOffsets(waiting, deadlineMs))
@@ -117,7 +122,7 @@ export class LagMeter {
    */
   #measureLocally(position: ConsumerPosition): LagMeasurement | null {
     const key = partitionKey(position.topicId, position.partition)
-    const hosted = this.#options.registry.find(key)
+    const hosted = this.#context.registry.find(key)
     const role = hosted?.isCutOff ? null : (hosted?.leader ?? null)
     // Report no lag until a new leader's high watermark reaches the start of its epoch: it may be too low before that (REP-32).
     if (role === null || role.highWatermark < role.stateMachine.leaderEpochStartOffset) return null
@@ -140,7 +145,7 @@ export class LagMeter {
 
   /** Corrects `lag` and fills in `openTransaction`. The smallest lags go first, because they may be no lag at all. */
   #subtractHiddenOffsets(waiting: readonly LagMeasurement[], deadlineMs: number): Promise<void> {
-    const { clock } = this.#options.environment
+    const { clock } = this.#context.environment
     const affected = waiting
       .filter(
         ({ role, offset, bounds }) =>
@@ -164,7 +169,7 @@ export class LagMeter {
 
   /** Fills in `lagMs`, the largest lags first in case the time runs out. */
   #measureTimeLags(waiting: readonly LagMeasurement[], deadlineMs: number): Promise<void> {
-    const { clock } = this.#options.environment
+    const { clock } = this.#context.environment
     const lagging = waiting
       .filter(({ result }) => result.lag > 0)
       .toSorted((a, b) => b.result.lag - a.result.lag)
@@ -182,7 +187,7 @@ export class LagMeter {
     entries: readonly LagMeasurement[],
     measure: (entry: LagMeasurement) => Promise<void>,
   ): Promise<void> {
-    const { clock } = this.#options.environment
+    const { clock } = this.#context.environment
     let sliceEndMs = clock.monotonicMs() + TIME_SLICE_MS
     for (const entry of entries) {
       await measure(entry)
@@ -190,5 +195,158 @@ export class LagMeter {
       await new Promise<void>((resolve) => clock.afterPendingIo(resolve))
       sliceEndMs = clock.monotonicMs() + TIME_SLICE_MS
     }
+  }
+}
+
+/** The hidden offsets are counted exactly for a lag of up to this size. Beyond it, a few more markers change no decision. */
+const EXACT_LAG_MAX_BYTES = 256 * 1024
+
+interface HiddenLag {
+  readonly count: number
+  /** The first offset from the consumer's that is not known to be hidden. */
+  readonly firstRecordOffset: Offset
+}
+
+/**
+ * Finds how much of a consumer's lag is hidden offsets, which no consumer receives: transaction markers, aborted records and erased ones.
+ * That takes a scan of the log, so the results are cached.
+ */
+class HiddenLagCache {
+  /**
+   * Each result comes with what can outdate it: the number of segment rewrites for erasures, and the log's bounds at the time of the scan.
+   * `bounds` is null if the scan found a visible record and reached its size limit, so that later appends cannot change the result.
+   */
+  readonly #scans = new TwoGenerationCache<
+    HiddenLag & { readonly bounds: ReplicaBounds | null; readonly erasures: number }
+  >(CACHED_RECORD_TIMESTAMPS_MAX)
+
+  /** The result of an earlier scan from this offset; null if there is none, or if an erasure or new log bounds have outdated it. */
+  getCached(target: LagMeasurement): HiddenLag | null {
+    const cached = this.#scans.get(offsetCacheKey(target))
+    if (cached === null || cached.erasures !== target.role.log.compaction.erasureCount) return null
+    if (cached.bounds === null) return cached
+    const { lastStableOffset, highWatermark } = target.bounds
+    return cached.bounds.lastStableOffset === lastStableOffset &&
+      cached.bounds.highWatermark === highWatermark
+      ? cached
+      : null
+  }
+
+  /**
+   * Scans the log from the consumer's offset, and caches the result. It scans the parts below and above the last stable offset separately.
+   * A scan's `runEndOffset` is where the hidden offsets at its start end. Returns null if the log cannot be read.
+   */
+  async read(target: LagMeasurement): Promise<HiddenLag | null> {
+    const { role, offset, bounds, waitsForStore } = target
+    const stableEndOffset = Math.max(offset, bounds.lastStableOffset)
+    const erasures = role.log.compaction.erasureCount
+    try {
+      const stable = await scanHiddenOffsets(role, {
+        isolation: 'lastStableOffset',
+        fromOffset: offset,
+        endOffset: stableEndOffset,
+        maxBytes: HIDDEN_SCAN_MAX_BYTES,
+        maxBytesWithRecord: EXACT_LAG_MAX_BYTES,
+        countsErased: true,
+        waitsForStore,
+      })
+      const unstable = await scanHiddenOffsets(role, {
+        isolation: 'highWatermark',
+        fromOffset: stableEndOffset,
+        endOffset: bounds.highWatermark,
+        maxBytes: EXACT_LAG_MAX_BYTES - stable.readBytes,
+      })
+      const isFinal = stable.readBytes >= EXACT_LAG_MAX_BYTES && stable.runEndOffset < stableEndOffset
+      return this.#scans.set(offsetCacheKey(target), {
+        count: stable.count + unstable.count,
+        firstRecordOffset:
+          stable.runEndOffset < stableEndOffset ? stable.runEndOffset : unstable.runEndOffset,
+        bounds: isFinal ? null : bounds,
+        erasures,
+      })
+    } catch (thrown) {
+      if (thrown instanceof VltavaError) return null
+      throw thrown
+    }
+  }
+}
+
+/** The search for a record gives up after this many empty batches, which compaction leaves. */
+const EMPTY_BATCHES_MAX = 8
+
+/** Includes the leader epoch, because an unclean election may put a different record at an offset. */
+function offsetCacheKey({ key, role, offset }: LagMeasurement): string {
+  return `${key} ${role.leaderEpoch} ${offset}`
+}
+
+/**
+ * Reads the timestamps of the records at groups' committed offsets, to report consumer lag in seconds. The results are cached, because an
+ * idle group's offset points at old data that must be read from disk.
+ */
+export class RecordTimestampCache {
+  readonly #cpu: ChecksumsAndCodecs
+  readonly #timestamps = new TwoGenerationCache<number>(CACHED_RECORD_TIMESTAMPS_MAX)
+
+  constructor(cpu: ChecksumsAndCodecs) {
+    this.#cpu = cpu
+  }
+
+  getCached(target: LagMeasurement): number | null {
+    return this.#timestamps.get(offsetCacheKey(target))
+  }
+
+  /** The timestamp of the first committed record at or after the offset; null if it cannot be read. */
+  async read(target: LagMeasurement): Promise<number | null> {
+    const { role, waitsForStore } = target
+    let { offset } = target
+    try {
+      for (let i = 0; i < EMPTY_BATCHES_MAX && !role.hasEnded; i++) {
+        const read = await role.read({
+          offset,
+          isolation: 'highWatermark',
+          maxBytes: 1,
+          atLeastOneBatch: true,
+          waitsForStore,
+        })
+        const [bytes] = read.batches
+        if (bytes === undefined) break
+        const batch = bytes.subarray(0, batchSizeOf(bytes, 0))
+        const cursor = new RecordCursor(batch, decompressRecords(batch, this.#cpu))
+        while (cursor.next())
+          if (cursor.offset >= offset) return this.#timestamps.set(offsetCacheKey(target), cursor.timestampMs)
+        offset = nextOffsetOf(batch, 0)
+      }
+    } catch (thrown) {
+      if (!(thrown instanceof VltavaError)) throw thrown
+    }
+    return null
+  }
+}
+
+/**
+ * A cheap approximation of an LRU cache. Each use of an entry puts it into the new generation. When that is full, it becomes the old
+ * generation, and the former old one is dropped. So an entry is evicted if it was not used while one generation filled up.
+ */
+class TwoGenerationCache<Value> {
+  readonly #generationEntriesMax: number
+  #newGeneration = new Map<string, Value>()
+  #oldGeneration = new Map<string, Value>()
+
+  constructor(generationEntriesMax: number) {
+    this.#generationEntriesMax = generationEntriesMax
+  }
+
+  get(key: string): Value | null {
+    const value = this.#newGeneration.get(key) ?? this.#oldGeneration.get(key)
+    return value === undefined ? null : this.set(key, value)
+  }
+
+  set(key: string, value: Value): Value {
+    if (this.#newGeneration.size >= this.#generationEntriesMax) {
+      this.#oldGeneration = this.#newGeneration
+      this.#newGeneration = new Map()
+    }
+    this.#newGeneration.set(key, value)
+    return value
   }
 }

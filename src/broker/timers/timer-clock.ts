@@ -14,8 +14,8 @@ import {
   type TimeBounds,
   type VoterWallClockReply,
 } from '../../core/log/wall-clock-validator.ts'
-import type { VoterClockReader } from '../cluster/voter-clock-reader.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
+import type { VoterClockReader } from '../upkeep/clock-check.ts'
 
 const REFRESH_INTERVAL_MS = 1_000
 /**

@@ -11,21 +11,18 @@ import {
   type VoterWallClockReply,
   WallClockValidator,
 } from '../../core/log/wall-clock-validator.ts'
-import type { VoterClockReader } from '../cluster/voter-clock-reader.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { findController } from '../../formats/protocol/quorum.ts'
+import type { NodeId } from '../../model/ids.ts'
+import type { BrokerContext } from '../cluster/broker-context.ts'
+import { type ControllerAddress, knownControllers } from '../cluster/controller-channel.ts'
+import type { HostingContext } from '../partition/partition-registry.ts'
 
 /** Once the wall clock is verified, time is extrapolated with the monotonic clock for this long before the next check. */
 const WALL_CLOCK_RECHECK_MS = 10_000
 
-export interface ClockCheckOptions {
-  readonly environment: Pick<BrokerEnvironment, 'clock' | 'log'>
-  readonly registry: Pick<PartitionRegistry, 'hostedPartitions'>
-  readonly voterClockReader: VoterClockReader
-}
-
 export class ClockCheck {
-  readonly #options: ClockCheckOptions
+  readonly #context: HostingContext
+  readonly #voterClockReader: VoterClockReader
   readonly #wallClockValidator = new WallClockValidator()
   /** The largest record timestamp seen since startup, including deleted segments; -1 before the first. */
   #newestRecordTimestampMs = -1
@@ -34,17 +31,18 @@ export class ClockCheck {
   #distrustReason: ClockDistrustReason | null = null
   #checkInFlight: Promise<RetentionClockReading> | null = null
 
-  constructor(options: ClockCheckOptions) {
-    this.#options = options
+  constructor(context: HostingContext, voterClockReader: VoterClockReader) {
+    this.#context = context
+    this.#voterClockReader = voterClockReader
   }
 
   async now(): Promise<RetentionClockReading> {
-    if (timeSkipsOf(this.#options.environment.clock)?.isControlled) {
+    if (timeSkipsOf(this.#context.environment.clock)?.isControlled) {
       // A test cluster can skip time, and its clock is always trusted. It plans the skips by the records' timestamps, so load those.
       await this.#updateNewestTimestamp()
       return { ...this.#readClocks(), isTrusted: true }
     }
-    const monotonicMs = this.#options.environment.clock.monotonicMs()
+    const monotonicMs = this.#context.environment.clock.monotonicMs()
     const trusted = this.#lastTrustedTime
     if (trusted !== null && monotonicMs - trusted.monotonicMs < WALL_CLOCK_RECHECK_MS)
       return { wallMs: wallTimeAt(trusted, monotonicMs)!, monotonicMs, isTrusted: true }
@@ -56,15 +54,16 @@ export class ClockCheck {
 
   async #check(): Promise<RetentionClockReading> {
     await this.#updateNewestTimestamp()
-    const { voterClockReader } = this.#options
-    const voters = await voterClockReader.query((times) => majorityAgreesWithClock(this.#readClocks(), times))
+    const voters = await this.#voterClockReader.query((times) =>
+      majorityAgreesWithClock(this.#readClocks(), times),
+    )
     const now = this.#readClocks()
     const distrustReason = this.#wallClockValidator.check(
       { ...now, newestRecordMs: this.#newestRecordTimestampMs },
       voters,
     )
     // Log nothing if there are no records to delete, or if the voters did not respond only because the broker is stopping.
-    if (this.#newestRecordTimestampMs >= 0 && !voterClockReader.isStopped)
+    if (this.#newestRecordTimestampMs >= 0 && !this.#voterClockReader.isStopped)
       this.#logTrustChange(distrustReason, now.wallMs, voters)
     const time = { ...now, isTrusted: distrustReason === null }
     this.#lastTrustedTime = time.isTrusted ? time : null
@@ -72,12 +71,12 @@ export class ClockCheck {
   }
 
   #readClocks(): { readonly wallMs: number; readonly monotonicMs: number } {
-    const { clock } = this.#options.environment
+    const { clock } = this.#context.environment
     return { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() }
   }
 
   async #updateNewestTimestamp(): Promise<void> {
-    for (const { log } of [...this.#options.registry.hostedPartitions]) {
+    for (const { log } of [...this.#context.registry.hostedPartitions]) {
       try {
         this.#newestRecordTimestampMs = Math.max(
           this.#newestRecordTimestampMs,
@@ -98,7 +97,7 @@ export class ClockCheck {
   ): void {
     if (distrustReason === this.#distrustReason) return
     this.#distrustReason = distrustReason
-    const { log } = this.#options.environment
+    const { log } = this.#context.environment
     const times = {
       brokerTime: utcText(wallMs),
       controllerTimes: Object.fromEntries(
@@ -122,4 +121,62 @@ export class ClockCheck {
 
 function formatVoterWallClock(response: VoterWallClockReply['response']): string {
   return response === null ? 'no answer' : utcText(response.wallMs)
+}
+
+const CLOCK_QUERY_TIMEOUT_MS = 5_000
+
+/**
+ * Asks all voters of the controller quorum for their wall-clock time, so that a broker can check its own clock before it acts on it, as
+ * when it deletes records by age. Asking only the active controller would not do, because its clock may be the wrong one.
+ */
+export class VoterClockReader {
+  readonly #context: BrokerContext
+
+  constructor(context: BrokerContext) {
+    this.#context = context
+  }
+
+  get isStopped(): boolean {
+    return this.#context.tasks.isStopped
+  }
+
+  /** Resolves when enough or all voters have responded, on timeout, or when the scope stops. The result lists all voters. */
+  async query(
+    isEnough: (voters: readonly VoterWallClockReply[]) => boolean,
+  ): Promise<readonly VoterWallClockReply[]> {
+    const { tasks, voters: configured, image } = this.#context
+    const voters = knownControllers(configured, image()).filter(({ isVoter }) => isVoter)
+    const responses = new Map<NodeId, VoterWallClockReply['response']>()
+    const times = (): VoterWallClockReply[] =>
+      voters.map(({ nodeId }) => ({ nodeId, response: responses.get(nodeId) ?? null }))
+    if (tasks.isStopped || voters.length === 0) return times()
+    const wait = tasks.child()
+    const end = (): void => wait.cancel()
+    // The requests are not tasks, because a stop must not wait for a voter that is slow to connect.
+    for (const voter of voters) {
+      this.#queryVoter(voter).then((response) => {
+        responses.set(voter.nodeId, response)
+        if (responses.size === voters.length || isEnough(times())) end()
+      }, end)
+    }
+    await wait.sleep(CLOCK_QUERY_TIMEOUT_MS)
+    end()
+    return times()
+  }
+
+  async #queryVoter({ nodeId, url }: ControllerAddress): Promise<VoterWallClockReply['response']> {
+    const {
+      environment: { clock },
+      connectPeer,
+    } = this.#context
+    try {
+      const connection = await connectPeer(nodeId, url)
+      const requestedAtMs = clock.monotonicMs()
+      const { body } = await connection.request(findController, {}, { timeoutMs: CLOCK_QUERY_TIMEOUT_MS })
+      if (body.wallMs === null) return null
+      return { wallMs: body.wallMs, requestedAtMs, respondedAtMs: clock.monotonicMs() }
+    } catch {
+      return null
+    }
+  }
 }

@@ -1,12 +1,11 @@
 // A replica is cut off when its leader's lease has expired, so that another broker may lead by now. It refuses new requests at once. This
 // periodic check also makes it step aside, which ends the requests and queue locks that are already there. The check tells idle clients to
 // look for the new leaders, and reports the state.
-import type { NodeId, TopicId } from '../../model/ids.ts'
+import type { TopicId } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { LeaseKeeper } from '../cluster/lease-keeper.ts'
-import type { MetadataNotifier } from '../cluster/metadata-notifier.ts'
-import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { HostingContext } from '../partition/partition-registry.ts'
+import type { MetadataNotifier } from '../requests/cluster-metadata.ts'
 
 /** A longer gap between two ticks is a stall of this process. */
 const STALL_MIN_MS = 1_500
@@ -15,18 +14,11 @@ const NOTIFY_PAUSE_MIN_MS = 900
 const NOTIFY_PAUSE_MAX_MS = 5_000
 const NOTIFY_PAUSE_FRACTION = 0.1
 
-export interface CutOffCheckOptions {
-  readonly nodeId: NodeId
-  readonly environment: BrokerEnvironment
-  readonly settings: BrokerSettings
-  readonly registry: PartitionRegistry
-  readonly lease: LeaseKeeper
-  readonly metadataNotifier: MetadataNotifier
-  readonly onSteppedAside: () => void
-}
-
 export class CutOffCheck {
-  readonly #options: CutOffCheckOptions
+  readonly #context: HostingContext
+  readonly #lease: LeaseKeeper
+  readonly #metadataNotifier: MetadataNotifier
+  readonly #onSteppedAside: () => void
   #lastTickAtMs: number
   #graceEndMs = 0
   #cutOffSinceMs: number | null = null
@@ -34,9 +26,17 @@ export class CutOffCheck {
   #cutOffCount = 0
   #servingLeaderCount = 0
 
-  constructor(options: CutOffCheckOptions) {
-    this.#options = options
-    this.#lastTickAtMs = options.environment.clock.monotonicMs()
+  constructor(
+    context: HostingContext,
+    lease: LeaseKeeper,
+    metadataNotifier: MetadataNotifier,
+    onSteppedAside: () => void,
+  ) {
+    this.#context = context
+    this.#lease = lease
+    this.#metadataNotifier = metadataNotifier
+    this.#onSteppedAside = onSteppedAside
+    this.#lastTickAtMs = context.environment.clock.monotonicMs()
   }
 
   /** The replicas on this broker that refuse clients. */
@@ -50,7 +50,8 @@ export class CutOffCheck {
   }
 
   tick(): void {
-    const { environment, settings, lease } = this.#options
+    const { environment, settings } = this.#context
+    const lease = this.#lease
     const nowMs = environment.clock.monotonicMs()
     // A stall, such as a long garbage collection, can let the lease expire although no other leader was elected. Stepping aside ends queue
     // locks for good, so after a stall the broker first gets time to renew its lease.
@@ -74,14 +75,14 @@ export class CutOffCheck {
     if (this.#cutOffCount === 0) return
     yield {
       code: 'replicas-cut-off',
-      message: `Broker ${this.#options.nodeId} refuses reads and writes on ${this.#cutOffCount} of its partitions, which may have leaders that it has not heard of`,
+      message: `Broker ${this.#context.nodeId} refuses reads and writes on ${this.#cutOffCount} of its partitions, which may have leaders that it has not heard of`,
       advice:
         'Start the stopped nodes, or repair the network. It serves again once it reaches the active controller, or every replica that could be elected.',
     }
   }
 
   #checkPartitions(): void {
-    const { registry, environment, onSteppedAside } = this.#options
+    const { registry, environment } = this.#context
     const countBefore = this.#cutOffCount
     let hasSteppedAside = false
     this.#cutOffCount = 0
@@ -92,19 +93,19 @@ export class CutOffCheck {
       else if (partition.leader !== null) this.#servingLeaderCount++
       if (partition.setSteppedAside(isCutOff)) hasSteppedAside = true
     }
-    if (hasSteppedAside) onSteppedAside()
+    if (hasSteppedAside) this.#onSteppedAside()
     if (this.#cutOffCount > countBefore)
       environment.log.warn('leader-lease-expired', { replicas: this.#cutOffCount })
     else if (this.#cutOffCount === 0 && countBefore > 0) environment.log.info('leader-lease-renewed', {})
   }
 
   #notifyClients(nowMs: number, outageMs: number): void {
-    const { registry, lease, metadataNotifier } = this.#options
-    const image = registry.appliedImage
+    const image = this.#context.registry.appliedImage
     const topicIds: TopicId[] = []
     for (const { topicId, partitions } of image.topics.values())
-      if (partitions.some(({ partition }) => lease.hasExpired({ topicId, partition }))) topicIds.push(topicId)
-    metadataNotifier.requestRefresh(topicIds, image)
+      if (partitions.some(({ partition }) => this.#lease.hasExpired({ topicId, partition })))
+        topicIds.push(topicId)
+    this.#metadataNotifier.requestRefresh(topicIds, image)
     const pauseMs = Math.max(NOTIFY_PAUSE_MIN_MS, NOTIFY_PAUSE_FRACTION * outageMs)
     this.#notifyAtMs = nowMs + Math.min(pauseMs, NOTIFY_PAUSE_MAX_MS)
   }

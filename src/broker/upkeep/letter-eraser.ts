@@ -7,22 +7,27 @@
 //
 // A replay is the copy by which a dead letter is delivered again. A letter's source is the partition of the original record. To probe a log
 // is to sample it for letters.
+
+import { changedKeys } from '../../base/layered-map.ts'
 import { agingTimeMs } from '../../base/time-skips.ts'
-import type { TopicImage } from '../../core/metadata/cluster-image.ts'
+import {
+  type ClusterImage,
+  EMPTY_IMAGE,
+  hostsPartition,
+  partitionOf,
+  type TopicImage,
+} from '../../core/metadata/cluster-image.ts'
 import { isTiered } from '../../core/metadata/settings/topic-configs.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import type { removeErasedCopies } from '../../formats/protocol/keys/erasure-apis.ts'
 import type { RewriteOptions } from '../../io/storage/partition-log/log-compaction.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { Offset } from '../../model/ids.ts'
+import { type NodeId, type Offset, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
-import type { Peers } from '../cluster/peers.ts'
-import type { BrokerEnvironment, CleanerSettings } from '../common/broker-environment.ts'
+import { hasWorkerTopicPrefix } from '../../model/topic-name.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { type Erasure, LetterLog } from './letter-log.ts'
-import { type LetterPartition, LetterReplicas } from './letter-replicas.ts'
-import { LetterSources } from './letter-sources.ts'
+import type { HostingContext } from '../partition/partition-registry.ts'
+import { type Erasure, LetterLog, LetterSources } from './letter-log.ts'
 import { firstLocalOffset, holdsLetters, type LetterTopic } from './stored-letters.ts'
 
 const REQUEST_TIMEOUT_MS = 5_000
@@ -38,15 +43,6 @@ const PROBE_INTERVAL_MS = 10 * 60_000
 /** Limits one call of `findCopies`, because the leader that collects an erasure's status waits only a few seconds for each broker. */
 const SEARCH_MAX_MS = 1_500
 const SEARCH_REQUEST_TIMEOUT_MS = 1_000
-
-interface LetterEraserOptions {
-  readonly environment: Pick<BrokerEnvironment, 'clock' | 'log'>
-  readonly settings: Pick<CleanerSettings, 'eraseMaxLagMs'>
-  readonly registry: Pick<PartitionRegistry, 'hostedPartitions' | 'appliedImage'>
-  readonly peers: Pick<Peers, 'toBroker'>
-  /** Asks for a round at once. */
-  readonly onUrgent?: () => void
-}
 
 interface RoundOptions extends RewriteOptions {
   readonly mayRewrite: () => boolean
@@ -65,7 +61,7 @@ interface LetterStep {
   readonly erase: (backoffMs: number) => Promise<void>
 }
 
-export interface LetterCopies {
+interface LetterCopies {
   /** The replicas whose segments or objects have a copy, or may have one. `isChecked` is false if the search has yet to finish. */
   readonly copies: readonly (LetterPartition & { readonly isChecked: boolean })[]
   /** All replicas that hold letters. */
@@ -89,20 +85,23 @@ interface ReplicaState {
 
 export class LetterEraser {
   readonly replicas: LetterReplicas = new LetterReplicas()
-  readonly #options: LetterEraserOptions
+  readonly #context: HostingContext
+  /** Asks for a round at once. */
+  readonly #onUrgent: () => void
   readonly #states = new WeakMap<Partition, ReplicaState>()
 
-  constructor(options: LetterEraserOptions) {
-    this.#options = options
+  constructor(context: HostingContext, onUrgent: () => void) {
+    this.#context = context
+    this.#onUrgent = onUrgent
   }
 
   /** The work of one round of the cleaner. */
   startRound(run: RoundOptions): LetterStep[] {
-    const { registry, peers } = this.#options
-    const { clock } = this.#options.environment
+    const { registry, peers } = this.#context
+    const { clock } = this.#context.environment
     const image = registry.appliedImage
     if (![...image.topics.values()].some(({ configs }) => hasKeyIndex(configs))) return []
-    const sources = new LetterSources({ peers, image, timeoutMs: REQUEST_TIMEOUT_MS })
+    const sources = new LetterSources(peers, image, REQUEST_TIMEOUT_MS)
     return Array.from(registry.hostedPartitions, (partition) => {
       const isStopped = (): boolean => run.isStopped() || partition.isClosed
       const erase = async (backoffMs: number): Promise<void> => {
@@ -119,7 +118,7 @@ export class LetterEraser {
 
   /** For a test that is about to skip time. */
   endPauses(): void {
-    for (const partition of this.#options.registry.hostedPartitions)
+    for (const partition of this.#context.registry.hostedPartitions)
       this.#stateOf(partition).pausedUntilMs = 0
   }
 
@@ -128,14 +127,11 @@ export class LetterEraser {
    * the next call. The cleaner removes the copies that it finds.
    */
   async findCopies(erasure: Erasure): Promise<LetterCopies> {
-    const { registry } = this.#options
-    const image = registry.appliedImage
+    const image = this.#context.registry.appliedImage
     const { sources, run } = this.#startSearch()
     const copies: LetterCopies['copies'][number][] = []
     const holders: LetterPartition[] = []
-    // Replicas with letters come first, or probing the other topics could use up the time of every call.
-    const hasLetters = (one: Partition): number => Number(this.#stateOf(one).letters !== null)
-    for (const hosted of [...registry.hostedPartitions].sort((a, b) => hasLetters(b) - hasLetters(a))) {
+    for (const hosted of this.#holdersFirst()) {
       const topic = image.topics.get(hosted.topicId)?.name
       if (topic === undefined) continue
       const place = { topicId: hosted.topicId, partition: hosted.partition, topic }
@@ -143,7 +139,7 @@ export class LetterEraser {
         if (!(thrown instanceof VltavaError)) throw thrown
         return 'unknown'
       })
-      if (hasLetters(hosted)) holders.push(place)
+      if (this.#stateOf(hosted).letters !== null) holders.push(place)
       if (result !== 'none') copies.push({ ...place, isChecked: result === 'found' })
     }
     return { copies, holders }
@@ -156,10 +152,7 @@ export class LetterEraser {
   async settle(source: TopicImage): Promise<MarkerNeed> {
     const { sources, run } = this.#startSearch()
     const needs = new Set<MarkerNeed>()
-    const hasLetters = (one: Partition): number => Number(this.#stateOf(one).letters !== null)
-    for (const hosted of [...this.#options.registry.hostedPartitions].sort(
-      (a, b) => hasLetters(b) - hasLetters(a),
-    ))
+    for (const hosted of this.#holdersFirst())
       try {
         needs.add(await this.#settle(hosted, source, { sources, run }))
       } catch (thrown) {
@@ -184,17 +177,23 @@ export class LetterEraser {
     if (hasErased && !this.#isRewritable(partition)) return 'tiered'
     if (hasErased || letters.isFull) {
       state.isUrgent = true
-      this.#options.onUrgent?.()
+      this.#onUrgent()
       return 'scheduled'
     }
     return !isChecked || sources.hasFailed(topicId) ? 'scheduled' : null
   }
 
+  /** Replicas with letters come first, or probing the other topics could use up the time of every call. */
+  #holdersFirst(): Partition[] {
+    const hasLetters = (one: Partition): number => Number(this.#stateOf(one).letters !== null)
+    return [...this.#context.registry.hostedPartitions].sort((a, b) => hasLetters(b) - hasLetters(a))
+  }
+
   #startSearch(): Search {
-    const { registry, peers, environment } = this.#options
+    const { registry, peers, environment } = this.#context
     const { clock } = environment
     const image = registry.appliedImage
-    const sources = new LetterSources({ peers, image, timeoutMs: SEARCH_REQUEST_TIMEOUT_MS })
+    const sources = new LetterSources(peers, image, SEARCH_REQUEST_TIMEOUT_MS)
     const deadlineMs = clock.monotonicMs() + SEARCH_MAX_MS
     const run: RewriteOptions = {
       pause: () => new Promise((resolve) => clock.afterPendingIo(resolve)),
@@ -205,7 +204,7 @@ export class LetterEraser {
 
   /** Uploads rely on segments that never change, and the objects would keep the letters anyway. */
   #isRewritable({ topicId, log }: Partition): boolean {
-    const configs = this.#options.registry.appliedImage.topics.get(topicId)?.configs
+    const configs = this.#context.registry.appliedImage.topics.get(topicId)?.configs
     return configs !== undefined && !isTiered(configs) && log.remoteRange === null
   }
 
@@ -234,10 +233,10 @@ export class LetterEraser {
    * that, or if the search cannot go on without a removal (`isFull`).
    */
   async #erase(partition: Partition, sources: LetterSources, run: RoundOptions): Promise<void> {
-    const { environment, settings } = this.#options
+    const { environment, settings } = this.#context
     const { clock } = environment
     const state = this.#stateOf(partition)
-    const intervalMs = settings.eraseMaxLagMs / REWRITES_PER_LAG_MAX
+    const intervalMs = settings.cleaner.eraseMaxLagMs / REWRITES_PER_LAG_MAX
     const startMs = clock.monotonicMs()
     if (startMs >= state.pausedUntilMs && !run.isStopped())
       try {
@@ -258,7 +257,7 @@ export class LetterEraser {
     // The budget is a token bucket. Each rewrite postpones the time at which the bucket is full again by `intervalMs`, and is within the
     // budget if that time is then at most `eraseMaxLagMs` away.
     const refilledAtMs = Math.max(state.refilledAtMs, nowMs) + intervalMs
-    const hasBudget = refilledAtMs - nowMs <= settings.eraseMaxLagMs
+    const hasBudget = refilledAtMs - nowMs <= settings.cleaner.eraseMaxLagMs
     if (!(hasBudget || state.isUrgent || state.letters?.isFull === true) || !run.mayRewrite()) return
     state.isUrgent = false
     if ((await this.#remove(partition, state, run)) && hasBudget) state.refilledAtMs = refilledAtMs
@@ -266,7 +265,7 @@ export class LetterEraser {
 
   /** Resolves to whether it has rewritten the partition. */
   async #remove(partition: Partition, state: ReplicaState, run: RewriteOptions): Promise<boolean> {
-    const { environment } = this.#options
+    const { environment } = this.#context
     const { log, topicId } = partition
     const removal = state.letters?.planRemoval(log.transactions.lastStableOffset(partition.compactableBelow))
     if (!removal || !this.#isRewritable(partition)) return false
@@ -286,7 +285,7 @@ export class LetterEraser {
     const { log, topicId } = partition
     const { logEndOffset } = log
     const state = this.#stateOf(partition)
-    const topic = this.#options.registry.appliedImage.topics.get(topicId)?.name
+    const topic = this.#context.registry.appliedImage.topics.get(topicId)?.name
     if (state.letters !== null || state.probedBelow === logEndOffset || topic === undefined) return
     const describe = (): LetterTopic => ({ name: topic, hasKeyIndex: partition.keyIndex !== null })
     if (await holdsLetters(describe(), log)) {
@@ -307,4 +306,70 @@ export class LetterEraser {
     this.#states.set(partition, state)
     return state
   }
+}
+
+/** Beyond this number the oldest former replicas are forgotten, since their files are the first to be deleted. */
+const FORMER_REPLICAS_MAX = 10_000
+
+export interface LetterPartition extends TopicPartition {
+  readonly topic: string
+}
+
+/**
+ * Remembers which of this broker's replicas have held letters (dead letters or their replays), which may be copies of erased records. The
+ * files of a deleted or moved replica stay for a while, and nothing on the disk tells them from those of other topics. The status of an
+ * erasure uses this list to look for such files.
+ */
+class LetterReplicas {
+  readonly #current = new Map<string, LetterPartition>()
+  readonly #former = new Map<string, LetterPartition>()
+  #image = EMPTY_IMAGE
+
+  /** The replicas with letters that this broker no longer hosts. */
+  get former(): readonly LetterPartition[] {
+    return [...this.#former.values()]
+  }
+
+  add(replica: LetterPartition): void {
+    this.#current.set(keyOf(replica), replica)
+  }
+
+  /** Call when a former replica has no files left. */
+  forget(replica: LetterPartition): void {
+    this.#former.delete(keyOf(replica))
+  }
+
+  /**
+   * Notes which replicas have left. It also adds those of topics with a default name for letters, because such a topic may be deleted
+   * before the cleaner has seen it.
+   */
+  onImage(image: ClusterImage, nodeId: NodeId): void {
+    const isHosted = (replica: TopicPartition): boolean => {
+      const partition = partitionOf(image, replica)
+      return !!partition && hostsPartition(image, partition, nodeId)
+    }
+    const before = this.#image
+    this.#image = image
+    const topicIds =
+      before.standbys === image.standbys ? changedKeys(before.topics, image.topics) : image.topics.keys()
+    for (const topicId of topicIds) {
+      const { name = '', partitions = [] } = image.topics.get(topicId) ?? {}
+      for (const partition of hasWorkerTopicPrefix(name) ? partitions : [])
+        if (hostsPartition(image, partition, nodeId))
+          this.add({ topicId, partition: partition.partition, topic: name })
+    }
+    for (const [key, replica] of this.#current) {
+      if (isHosted(replica)) continue
+      this.#current.delete(key)
+      this.#former.set(key, replica)
+    }
+    for (const [key, replica] of this.#former) {
+      if (isHosted(replica)) this.add(replica)
+      if (this.#current.has(key) || this.#former.size > FORMER_REPLICAS_MAX) this.#former.delete(key)
+    }
+  }
+}
+
+function keyOf({ topicId, partition }: TopicPartition): string {
+  return partitionKey(topicId, partition)
 }

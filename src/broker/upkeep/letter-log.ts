@@ -6,18 +6,27 @@
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { toByteString } from '../../base/byte-string.ts'
 import { equalBytes } from '../../base/bytes.ts'
+import { type ClusterImage, partitionOf, type TopicImage } from '../../core/metadata/cluster-image.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import { findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
 import {
   type CopyGroup,
+  type ErasureQuery,
   groupBySource,
   mayBeErased,
+  type RecordCopy,
+  searchErased,
   sourceName,
 } from '../../formats/protocol/keys/erasure-queries.ts'
+import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { RecordRemoval, RewriteOptions } from '../../io/storage/partition-log/log-compaction.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
-import type { Offset } from '../../model/ids.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { NodeId, Offset, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
+import { hasKeyIndex } from '../../model/keys.ts'
 import { DEAD_LETTER_SOURCES_MAX } from '../../model/limits.ts'
 import type { CopySource } from '../../model/queues/dead-letter-format.ts'
-import type { LetterSources, Source } from './letter-sources.ts'
+import type { Peers } from '../cluster/peers.ts'
 import {
   firstLocalOffset,
   type LetterTopic,
@@ -300,4 +309,108 @@ async function copiesAmong(
   const erased =
     undecided.length === 0 ? [] : await sources.findErased({ topic, partition, copies: undecided })
   return erased && [...erased, ...copies]
+}
+
+type Source = Pick<RecordCopy['source'], 'topic' | 'partition'>
+
+/**
+ * Asks the leaders of the sources whether the records that letters have copied are erased. An instance serves one round of the cleaner, or
+ * one status check: it asks for each partition's latest erasure marker once, and gives up on a broker after one request without a response.
+ */
+export class LetterSources {
+  readonly #peers: Peers
+  readonly #image: ClusterImage
+  readonly #timeoutMs: number
+  readonly #latestMarkers = new Map<string, Promise<string | null>>()
+  readonly #silentBrokers = new Set<NodeId>()
+  readonly #failedTopics = new Set<TopicId>()
+
+  constructor(peers: Peers, image: ClusterImage, timeoutMs: number) {
+    this.#peers = peers
+    this.#image = image
+    this.#timeoutMs = timeoutMs
+  }
+
+  /** A text that changes with every erasure in the source; null if it has no marker, or its leader did not respond. */
+  latestMarker(source: Source): Promise<string | null> {
+    const target = this.#indexedPartition(source)
+    if (target === null) return Promise.resolve(null)
+    const name = sourceName(source)
+    const latest =
+      this.#latestMarkers.get(name) ??
+      this.#request(target, { keys: [], records: [] }).then((response) =>
+        // An unclean election can give the offset of a lost marker to another one.
+        response === null || response.latestMarker === null
+          ? null
+          : `${target.topicId}/${partitionOf(this.#image, target)!.leaderEpoch}/${response.latestMarker}`,
+      )
+    this.#latestMarkers.set(name, latest)
+    return latest
+  }
+
+  /** Resolves to the copies whose source records are erased, or to null if the leader did not respond. */
+  async findErased<Copy extends RecordCopy>(group: CopyGroup<Copy>): Promise<Copy[] | null> {
+    const target = this.#indexedPartition(group)
+    if (target === null) return []
+    // The search is a generator without I/O. It yields each request for the source's leader, and is resumed with the response.
+    const copies = group.copies.filter(({ source }) => (source.topicId ?? target.topicId) === target.topicId)
+    const search = searchErased({ ...group, copies })
+    let step = search.next()
+    while (!step.done) {
+      const response = await this.#request(target, step.value)
+      if (response === null) return null
+      step = search.next(response)
+    }
+    return step.value
+  }
+
+  /** Whether a partition of the topic has left a request without a result, also for lack of a leader. */
+  hasFailed(topicId: TopicId): boolean {
+    return this.#failedTopics.has(topicId)
+  }
+
+  /** null for a topic without a key index. */
+  partitionOfKey(name: string, key: Uint8Array): PartitionIndex | null {
+    const count = this.partitionsCountOf(name)
+    return count === 0 ? null : partitionForKey(key, count)
+  }
+
+  /** 0 for a topic without a key index. */
+  partitionsCountOf(name: string): number {
+    return this.#indexedTopic(name)?.partitions.length ?? 0
+  }
+
+  #indexedTopic(name: string): TopicImage | null {
+    const { topics, topicIds } = this.#image
+    const topic = topics.get(topicIds.get(name) ?? '')
+    return topic !== undefined && hasKeyIndex(topic.configs) ? topic : null
+  }
+
+  #indexedPartition({ topic: name, partition }: Source): TopicPartition | null {
+    const topic = this.#indexedTopic(name)
+    return topic !== null && partition < topic.partitions.length
+      ? { topicId: topic.topicId, partition }
+      : null
+  }
+
+  async #request(
+    target: TopicPartition,
+    query: ErasureQuery,
+  ): Promise<ResponseOf<typeof findErasures> | null> {
+    const { leader } = partitionOf(this.#image, target)!
+    if (leader === null || this.#silentBrokers.has(leader)) {
+      this.#failedTopics.add(target.topicId)
+      return null
+    }
+    try {
+      const request = { ...target, currentLeaderEpoch: -1, ...query }
+      return (await this.#peers.toBroker(leader, findErasures, request, { timeoutMs: this.#timeoutMs })).body
+    } catch (thrown) {
+      if (!(thrown instanceof VltavaError)) throw thrown
+      this.#failedTopics.add(target.topicId)
+      if (thrown.code === 'REQUEST_TIMED_OUT' || thrown.code === 'CONNECTION_FAILED')
+        this.#silentBrokers.add(leader)
+      return null
+    }
+  }
 }

@@ -9,12 +9,12 @@ import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { TaskLoop, TaskScope } from '../../base/async/task-scope.ts'
 import { valuesWhere } from '../../base/layered-map.ts'
 import { type RetentionClockReading, wallTimeAt } from '../../core/log/retention.ts'
-import type { ClusterImage, TopicImage } from '../../core/metadata/cluster-image.ts'
+import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, type PartitionKey, partitionKey } from '../../model/ids.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'
-import type { BrokerEnvironment, CleanerSettings } from '../common/broker-environment.ts'
 import type { Partition } from '../partition/partition.ts'
+import type { HostingContext } from '../partition/partition-registry.ts'
 import type { ClockCheck } from './clock-check.ts'
 import type { CompactionPeers } from './compaction-peers.ts'
 import type { LetterEraser } from './letter-eraser.ts'
@@ -23,37 +23,25 @@ import type { CleanerResources, LogEraser } from './log-eraser.ts'
 /** The backoff for a log whose compaction failed, because of corruption or a full disk. */
 const FAILED_COMPACTION_BACKOFF_MS = 10 * 60_000
 
-type CompactablePartition = Pick<Partition, 'key' | 'log' | 'compactableBelow'>
-
-export interface LogCleanerOptions {
-  readonly environment: Omit<BrokerEnvironment, 'hashing'>
-  readonly settings: Omit<CleanerSettings, 'eraseMaxLagMs'>
-  readonly tasks: TaskScope
-  readonly registry: {
-    readonly hostedPartitions: Iterable<CompactablePartition>
-    readonly appliedImage: Pick<ClusterImage, 'backups' | 'topics'>
-    find(key: PartitionKey): CompactablePartition | null
-  }
+interface CleanerParts {
   readonly clockCheck: Pick<ClockCheck, 'now'>
   /** While it returns true, no compaction begins. */
   readonly isHeld?: () => boolean
-  /**
-   * Finds out how far the other replicas have compacted. A tombstone or a transaction marker is removed only once all of them are past it,
-   * so without `peers` none is removed.
-   */
-  readonly peers?: Pick<CompactionPeers, 'poll' | 'clear' | 'cleanedByAllBelow'>
-  readonly eraser?: Pick<LogEraser, 'findDue' | 'erase'>
-  readonly letters?: Pick<LetterEraser, 'startRound' | 'endPauses'>
+  /** A tombstone or a transaction marker is removed only once all replicas have compacted past it, so without `peers` none is removed. */
+  readonly peers?: CompactionPeers
+  readonly eraser?: LogEraser
+  readonly letters?: LetterEraser
 }
 
 interface DueCompaction {
-  readonly partition: CompactablePartition
+  readonly partition: Partition
   readonly dirtyRatio: number
   readonly dirtyEndOffset: Offset
 }
 
 export class LogCleaner {
-  readonly #options: LogCleanerOptions
+  readonly #context: HostingContext
+  readonly #parts: CleanerParts
   readonly #tasks: TaskScope
   readonly #loop: TaskLoop
   readonly #backoffUntilMsByPartition = new Map<PartitionKey, number>()
@@ -66,15 +54,16 @@ export class LogCleaner {
   #throttleDebtMs = 0
   #keyMapBytes = 0
 
-  constructor(options: LogCleanerOptions) {
-    this.#options = options
-    this.#tasks = options.tasks.child()
+  constructor(context: HostingContext, parts: CleanerParts) {
+    this.#context = context
+    this.#parts = parts
+    this.#tasks = context.tasks.child()
     // A test cluster can skip time. The poll and the erasures are then due at once.
     this.#tasks.listenToSkips({
       cleanUp: () => {
         this.#polledAtMs = Number.NEGATIVE_INFINITY
         this.#erasedAtMs = Number.NEGATIVE_INFINITY
-        options.letters?.endPauses()
+        parts.letters?.endPauses()
       },
     })
     this.#loop = this.#tasks.whenWoken({ name: 'log-compaction', onError: 'fatal', isCleanup: true }, (run) =>
@@ -84,7 +73,7 @@ export class LogCleaner {
 
   /** The cleaner's memory use. During a compaction the whole dedupe buffer counts as used, although it is allocated lazily. */
   get memory(): MemoryUse {
-    return { usedBytes: this.#keyMapBytes, limitBytes: this.#options.settings.dedupeBufferBytes }
+    return { usedBytes: this.#keyMapBytes, limitBytes: this.#context.settings.cleaner.dedupeBufferBytes }
   }
 
   /** Starts the cleaner loop, and wakes it when the first compacted topic appears. */
@@ -106,7 +95,7 @@ export class LogCleaner {
 
   /** Runs at each change of the metadata, so it does not look at every partition. */
   #hostsCompactedTopic(): boolean {
-    const { registry } = this.#options
+    const { registry } = this.#context
     return valuesWhere(registry.appliedImage.topics, isCompacted).some(({ topicId, partitions }) =>
       partitions.some(
         ({ partition }) => registry.find(partitionKey(topicId, partition))?.log.compaction.isEnabled,
@@ -114,8 +103,8 @@ export class LogCleaner {
     )
   }
 
-  #compactedPartitions(): CompactablePartition[] {
-    return [...this.#options.registry.hostedPartitions].filter(({ log }) => log.compaction.isEnabled)
+  #compactedPartitions(): Partition[] {
+    return [...this.#context.registry.hostedPartitions].filter(({ log }) => log.compaction.isEnabled)
   }
 
   /**
@@ -123,40 +112,45 @@ export class LogCleaner {
    * is already in progress may go on, because it ends below the cut.
    */
   get #isPausedForBackup(): boolean {
-    const backups = this.#options.registry.appliedImage.backups.values()
+    const backups = this.#context.registry.appliedImage.backups.values()
     return [...backups].some(({ progress }) => progress.pausesCompaction)
   }
 
   /** One turn of the loop: runs the erasures that are due, and at most one compaction. Resolves to the pause before the next turn. */
   async #cleanNext(run: TaskRun): Promise<number> {
-    const { settings, environment, peers } = this.#options
+    const { environment, settings } = this.#context
+    const { peers } = this.#parts
     // Remove all expired backoffs here, not only those of hosted partitions, so that entries of deleted topics do not leak.
     for (const [key, notBeforeMs] of this.#backoffUntilMsByPartition)
       if (notBeforeMs <= environment.clock.monotonicMs()) this.#backoffUntilMsByPartition.delete(key)
-    if (environment.clock.monotonicMs() - this.#erasedAtMs >= settings.backoffMs) await this.#eraseDue(run)
+    if (environment.clock.monotonicMs() - this.#erasedAtMs >= settings.cleaner.backoffMs)
+      await this.#eraseDue(run)
     this.#isActive = this.#compactedPartitions().length > 0
     if (!this.#isActive) {
       peers?.clear()
       if (this.#backoffUntilMsByPartition.size > 0) run.skip()
-      return settings.backoffMs
+      return settings.cleaner.backoffMs
     }
-    const time = await this.#options.clockCheck.now()
-    if (environment.clock.monotonicMs() - this.#polledAtMs >= settings.backoffMs && !this.#tasks.isStopped) {
+    const time = await this.#parts.clockCheck.now()
+    if (
+      environment.clock.monotonicMs() - this.#polledAtMs >= settings.cleaner.backoffMs &&
+      !this.#tasks.isStopped
+    ) {
       await peers?.poll(time.isTrusted ? time.wallMs : null)
       this.#polledAtMs = environment.clock.monotonicMs()
     }
     const next = await this.#findDirtiestPartition(time, run)
     if (this.#backoffUntilMsByPartition.size > 0) run.skip()
-    if (next !== null && !this.#isPausedForBackup && this.#options.isHeld?.() !== true) {
+    if (next !== null && !this.#isPausedForBackup && this.#parts.isHeld?.() !== true) {
       await this.#compact(next, time, run)
       this.#loop.wake()
     }
-    return settings.backoffMs
+    return settings.cleaner.backoffMs
   }
 
   async #eraseDue(run: TaskRun): Promise<void> {
-    const { eraser, environment } = this.#options
-    this.#erasedAtMs = environment.clock.monotonicMs()
+    const { eraser } = this.#parts
+    this.#erasedAtMs = this.#context.environment.clock.monotonicMs()
     // Dead letters come first. A letter that was written without its key is recognized most easily from its source record, which the
     // erasure is about to remove.
     await this.#eraseLetters(run)
@@ -171,7 +165,7 @@ export class LogCleaner {
   }
 
   async #eraseLetters(run: TaskRun): Promise<void> {
-    const steps = this.#options.letters?.startRound({
+    const steps = this.#parts.letters?.startRound({
       pause: (bytes) => this.#yieldAndThrottle(bytes),
       isStopped: () => this.#tasks.isStopped,
       mayRewrite: () => !this.#isPausedForBackup,
@@ -186,8 +180,8 @@ export class LogCleaner {
   }
 
   #takeResources(): CleanerResources {
-    const { random } = this.#options.environment
-    this.#keyMapBytes = this.#options.settings.dedupeBufferBytes
+    const { random } = this.#context.environment
+    this.#keyMapBytes = this.#context.settings.cleaner.dedupeBufferBytes
     return {
       keyMapBytes: this.#keyMapBytes,
       seed: [random.below(2 ** 32) | 0, random.below(2 ** 32) | 0],
@@ -205,7 +199,7 @@ export class LogCleaner {
       try {
         const { isDue, dirtyRatio, dirtyEndOffset } = await log.compaction.plan({
           highWatermark,
-          cleanedByAllBelow: this.#options.peers?.cleanedByAllBelow(partition.key) ?? 0,
+          cleanedByAllBelow: this.#parts.peers?.cleanedByAllBelow(partition.key) ?? 0,
           nowMs: time.isTrusted ? time.wallMs : null,
         })
         if (isDue && dirtyRatio > (dirtiest?.dirtyRatio ?? -1))
@@ -222,14 +216,14 @@ export class LogCleaner {
     time: RetentionClockReading,
     run: TaskRun,
   ): Promise<void> {
-    const { environment, settings } = this.#options
+    const { environment, settings } = this.#context
     const { clock, log } = environment
     const { topicId, partition: index } = partition.log
     const startedMs = clock.monotonicMs()
     try {
       const outcome = await partition.log.compaction.run({
         highWatermark: partition.compactableBelow,
-        cleanedByAllBelow: this.#options.peers?.cleanedByAllBelow(partition.key) ?? 0,
+        cleanedByAllBelow: this.#parts.peers?.cleanedByAllBelow(partition.key) ?? 0,
         dirtyEndOffset,
         // Extrapolate from the wall time checked at the start: a compaction may take hours, in which the wall clock may jump.
         nowMs: () => wallTimeAt(time, clock.monotonicMs()),
@@ -238,7 +232,7 @@ export class LogCleaner {
       this.#keyMapBytes = 0
       if (outcome === null) {
         // The log was truncated or closed during the compaction. Back off in case that repeats.
-        await this.#tasks.sleep(settings.backoffMs)
+        await this.#tasks.sleep(settings.cleaner.backoffMs)
         return
       }
       const tookMs = Math.round(clock.monotonicMs() - startedMs)
@@ -249,15 +243,15 @@ export class LogCleaner {
     }
   }
 
-  #onCompactionFailed(partition: CompactablePartition, error: unknown, run: TaskRun): void {
-    const { clock } = this.#options.environment
+  #onCompactionFailed(partition: Partition, error: unknown, run: TaskRun): void {
+    const { clock } = this.#context.environment
     this.#backoffUntilMsByPartition.set(partition.key, clock.monotonicMs() + FAILED_COMPACTION_BACKOFF_MS)
     this.#reportFailure(partition, error, run)
   }
 
-  #reportFailure({ log: { topicId, partition } }: CompactablePartition, error: unknown, run: TaskRun): void {
+  #reportFailure({ log: { topicId, partition } }: Partition, error: unknown, run: TaskRun): void {
     run.recordFailure(error)
-    const { log } = this.#options.environment
+    const { log } = this.#context.environment
     const fields = { topicId, partition, error, triedAgainAfterMs: FAILED_COMPACTION_BACKOFF_MS }
     if (error instanceof VltavaError) log.warn('compaction-failed', fields)
     else log.error('compaction-failed', fields)
@@ -265,8 +259,8 @@ export class LogCleaner {
 
   /** Yields to pending I/O, and enforces `ioMaxBytesPerSecond`. */
   async #yieldAndThrottle(bytes: number): Promise<void> {
-    const { environment, settings } = this.#options
-    const { ioMaxBytesPerSecond } = settings
+    const { environment, settings } = this.#context
+    const { ioMaxBytesPerSecond } = settings.cleaner
     if (ioMaxBytesPerSecond !== null) this.#throttleDebtMs += (bytes / ioMaxBytesPerSecond) * 1_000
     const pauseMs = Math.floor(this.#throttleDebtMs)
     this.#throttleDebtMs -= pauseMs

@@ -6,23 +6,25 @@
 import { AssertionError } from '../../base/assert.ts'
 import { agingTimeMs } from '../../base/time-skips.ts'
 import { sliceOf } from '../../core/keys/key-entry.ts'
+import { AbortedBatches, type AbortedTransaction } from '../../core/log/aborted-transactions.ts'
 import { KeyMap } from '../../core/log/key-map.ts'
 import type { RetentionClockReading } from '../../core/log/retention.ts'
+import { nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { type ErasureMarker, pendingMarkers } from '../../io/storage/keys/indexed-records.ts'
+import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import type {
   CompactionRunOptions,
   ErasedKeys,
   ErasureRunOptions,
+  RecordRemoval,
 } from '../../io/storage/partition-log/log-compaction.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { KEY_INDEX_COMPACTION_LAG_MIN_MS } from '../../model/keys.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
-import type { BrokerEnvironment, CleanerSettings } from '../common/broker-environment.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { findAbortedCopies } from './aborted-copies.ts'
+import type { HostingContext } from '../partition/partition-registry.ts'
 import type { ClockCheck } from './clock-check.ts'
 
 /**
@@ -31,16 +33,9 @@ import type { ClockCheck } from './clock-check.ts'
  */
 const MARKER_AGE_MIN_MS = KEY_INDEX_COMPACTION_LAG_MIN_MS
 
-interface LogEraserOptions {
-  readonly environment: Pick<BrokerEnvironment, 'clock' | 'log'>
-  readonly settings: Pick<CleanerSettings, 'eraseMaxLagMs'>
-  readonly registry: Pick<PartitionRegistry, 'hostedPartitions' | 'appliedImage'>
-  readonly clockCheck: Pick<ClockCheck, 'now'>
-}
-
 export type CleanerResources = Pick<CompactionRunOptions, 'keyMapBytes' | 'seed' | 'pause' | 'isStopped'>
 
-export interface DueErasure {
+interface DueErasure {
   readonly partition: Partition
   /** Whether a marker may be applied; null if none is due. */
   readonly isOldEnough: ((marker: ErasureMarker) => boolean) | null
@@ -61,16 +56,18 @@ interface PendingWork {
 }
 
 export class LogEraser {
-  readonly #options: LogEraserOptions
+  readonly #context: HostingContext
+  readonly #clockCheck: ClockCheck
   readonly #pending = new WeakMap<Partition, PendingWork>()
 
-  constructor(options: LogEraserOptions) {
-    this.#options = options
+  constructor(context: HostingContext, clockCheck: ClockCheck) {
+    this.#context = context
+    this.#clockCheck = clockCheck
   }
 
   /** The age of each topic's oldest erasure that this broker has yet to apply. */
   pendingAgesMs(): ReadonlyMap<string, number> {
-    const { registry, environment } = this.#options
+    const { registry, environment } = this.#context
     const ages = new Map<string, number>()
     for (const partition of registry.hostedPartitions) {
       const markers = this.#pending.get(partition)?.markers
@@ -83,7 +80,7 @@ export class LogEraser {
 
   *problems(): Iterable<NodeFinding> {
     for (const [topic, ageMs] of this.pendingAgesMs())
-      if (ageMs > this.#options.settings.eraseMaxLagMs)
+      if (ageMs > this.#context.settings.cleaner.eraseMaxLagMs)
         yield {
           code: 'erasure-overdue',
           message: `A replica of topic ${topic} has not finished an erasure within log.cleaner.erase.max.lag.ms.`,
@@ -95,8 +92,8 @@ export class LogEraser {
 
   /** The replicas whose oldest unapplied marker, or whose deleted records, have waited for half of the allowed lag. */
   async findDue(): Promise<DueErasure[]> {
-    const { registry, clockCheck, settings, environment } = this.#options
-    const waitMs = settings.eraseMaxLagMs / 2
+    const { registry, settings, environment } = this.#context
+    const waitMs = settings.cleaner.eraseMaxLagMs / 2
     const { clock } = environment
     const due: DueErasure[] = []
     let time: RetentionClockReading | undefined
@@ -104,7 +101,8 @@ export class LogEraser {
       const { deleted } = this.#trackDeletedRecords(partition, waitMs)
       const markers = partition.keyIndex && (await this.#trackMarkers(partition))
       // Find out whether the wall clock can be trusted only once a marker seems due, because that takes requests.
-      if (markers !== null && this.#ageMs(markers, clock.wallMs()) >= waitMs) time ??= await clockCheck.now()
+      if (markers !== null && this.#ageMs(markers, clock.wallMs()) >= waitMs)
+        time ??= await this.#clockCheck.now()
       // If the wall clock is not trusted, the time 0 makes every timestamp look recent. A marker then ages only from when this replica saw
       // it.
       const nowMs = time?.isTrusted ? time.wallMs : 0
@@ -142,7 +140,7 @@ export class LogEraser {
     await this.#trackMarkers(partition)
     const { erasedBelow, purgedBelow } = log.compaction
     if (outcome.rewrittenBytes > 0)
-      this.#options.environment.log.info('log-erased', {
+      this.#context.environment.log.info('log-erased', {
         topicId,
         partition: log.partition,
         erasedBelow,
@@ -152,7 +150,7 @@ export class LogEraser {
   }
 
   #ageMs({ firstTimestampMs, seenAtMs }: PendingMarkers, wallMs: number): number {
-    const seenForMs = agingTimeMs(this.#options.environment.clock) - seenAtMs
+    const seenForMs = agingTimeMs(this.#context.environment.clock) - seenAtMs
     return firstTimestampMs < 0 ? seenForMs : Math.max(seenForMs, wallMs - firstTimestampMs)
   }
 
@@ -170,7 +168,7 @@ export class LogEraser {
         const seen =
           work.markers !== null && first.value.offset < work.markers.seenBelow
             ? work.markers
-            : { seenBelow: highWatermark, seenAtMs: agingTimeMs(this.#options.environment.clock) }
+            : { seenBelow: highWatermark, seenAtMs: agingTimeMs(this.#context.environment.clock) }
         work.markers = { ...seen, firstTimestampMs: first.value.timestampMs }
       }
     } catch (error) {
@@ -180,7 +178,7 @@ export class LogEraser {
   }
 
   #trackDeletedRecords(partition: Partition, waitMs: number): PendingWork {
-    const { registry, environment } = this.#options
+    const { registry, environment } = this.#context
     const { log, topicId } = partition
     const known = this.#pending.get(partition)
     const work = known ?? { markers: null, deleted: null }
@@ -239,4 +237,60 @@ async function findKeys(
     if (!(error instanceof VltavaError)) throw error
   }
   return endOffset === null ? null : { keys, endOffset }
+}
+
+/** The records of each key that are examined. A replay has a few hundred in a transaction, and sends them within seconds of the marker. */
+const RECORDS_AFTER_MARKER_MAX = 4_096
+
+/**
+ * An erasure marker covers only the records before it. But a dead letter that is being replayed to its source topic can arrive just after
+ * the marker of its key. The replay notices that and aborts its transaction, which leaves the bytes on the disk. So an erasure also removes
+ * the aborted records of its key that follow the marker (ADR 117).
+ *
+ * Returns the aborted records that follow an erasure marker of their key, for the markers that `isDue` accepts; null if there are none.
+ * @throws VltavaError if the index or the log cannot be read just now
+ */
+async function findAbortedCopies(
+  index: KeyIndex,
+  stableBelow: Offset,
+  isDue: (marker: ErasureMarker) => boolean,
+): Promise<RecordRemoval | null> {
+  const { log } = index
+  // The markers below `erasedBelow` have been applied already.
+  const fromOffset = Math.max(log.compaction.erasedBelow, log.firstReadableOffset)
+  const aborted = await log.transactions.abortedIn(fromOffset, stableBelow)
+  if (aborted.length === 0) return null
+  const offsets = new Set<Offset>()
+  let endOffset = 0
+  for await (const marker of pendingMarkers(index, stableBelow)) {
+    if (!isDue(marker)) break
+    const range = { startOffset: marker.offset + 1, endOffset: stableBelow }
+    if (marker.key === null || range.startOffset >= range.endOffset) continue
+    const page = await index.history({ ...range, keys: [marker.key], limit: RECORDS_AFTER_MARKER_MAX })
+    if (page === null) throw index.loadingError()
+    for (const offset of page.offsets) {
+      const batchEnd = await abortedBatchEnd(index, aborted, offset)
+      if (batchEnd === null) continue
+      offsets.add(offset)
+      endOffset = Math.max(endOffset, batchEnd)
+    }
+  }
+  if (offsets.size === 0) return null
+  return { offsets: [...offsets], endOffset, removes: ({ offset }) => offsets.has(offset) }
+}
+
+/** The offset after the batch that has this offset; null unless that batch is aborted. */
+async function abortedBatchEnd(
+  { log }: KeyIndex,
+  aborted: readonly AbortedTransaction[],
+  offset: Offset,
+): Promise<Offset | null> {
+  const around = aborted.filter(({ firstOffset, lastOffset }) => firstOffset <= offset && offset < lastOffset)
+  if (around.length === 0) return null
+  const parts = await log.read({ offset, endOffset: log.logEndOffset, maxBytes: 1, atLeastOneBatch: true })
+  const [batch] = parts
+  const isAborted = batch !== undefined && new AbortedBatches(around).transactionOf(batch, 0) !== undefined
+  const endOffset = isAborted ? nextOffsetOf(batch, 0) : null
+  log.files.readBuffers.recycle(parts)
+  return endOffset
 }

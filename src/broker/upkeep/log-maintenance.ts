@@ -1,33 +1,23 @@
 // Runs a broker's background tasks on its logs: scrubbing for corruption, repair, retention, compaction and checkpoints.
 
-import type { LogDirectory } from '../../io/storage/log-directory.ts'
+import { AssertionError } from '../../base/assert.ts'
+import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { LogScrub } from '../../io/storage/partition-log/log-scrub.ts'
 import type { TopicId } from '../../model/ids.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { AuthorizingRouter } from '../../security/acl/native-policy.ts'
-import { type ControllerAddress, knownControllers } from '../cluster/controller-channel.ts'
-import { VoterClockReader } from '../cluster/voter-clock-reader.ts'
-import type { BrokerSettings, ConnectPeer } from '../common/broker-environment.ts'
-import { checkpointLogs, startCheckpoints } from './checkpointer.ts'
-import { ClockCheck } from './clock-check.ts'
+import type { RemoteReads } from '../object-storage/reads/remote-reads.ts'
+import type { HostingContext } from '../partition/partition-registry.ts'
+import { ClockCheck, VoterClockReader } from './clock-check.ts'
 import { CompactionPeers } from './compaction-peers.ts'
 import { LetterEraser } from './letter-eraser.ts'
 import { LogCleaner } from './log-cleaner.ts'
 import { LogEraser } from './log-eraser.ts'
-import { logProblems, savedTailProblems, unusedLogProblems } from './log-problems.ts'
-import { addRecordLossHandlers, type RecordLossOptions } from './record-loss.ts'
+import { logProblems } from './log-problems.ts'
+import { addRecordLossHandlers } from './record-loss.ts'
 import { ReplicaRepairer } from './replica-repairer.ts'
-import { RetentionCheck, type RetentionCheckOptions } from './retention-check.ts'
-
-export interface LogMaintenanceOptions
-  extends RecordLossOptions,
-    Pick<RetentionCheckOptions, 'requestTieredRetention' | 'queueRetention'> {
-  readonly settings: BrokerSettings
-  readonly connectPeer: ConnectPeer
-  readonly directory: LogDirectory
-  readonly voters: readonly Omit<ControllerAddress, 'isVoter'>[]
-}
+import { RetentionCheck, type RetentionFeatures } from './retention-check.ts'
 
 export class LogMaintenance {
   readonly clockCheck: ClockCheck
@@ -39,7 +29,7 @@ export class LogMaintenance {
   readonly eraser: LogEraser
   /** Removes the copies of erased records in other topics: dead letters and their replays. */
   readonly letters: LetterEraser
-  readonly #options: LogMaintenanceOptions
+  readonly #context: HostingContext
   readonly #repairer: ReplicaRepairer
   readonly #scrub: LogScrub
   readonly #retention: RetentionCheck
@@ -48,39 +38,34 @@ export class LogMaintenance {
   readonly #firstRunAtMs: number
   readonly #startupTopics: ReadonlySet<TopicId>
 
-  constructor(options: LogMaintenanceOptions) {
-    const { environment, settings, registry, voters } = options
-    this.#options = options
-    const { recovery } = options.directory
+  constructor(context: HostingContext, remoteReads: RemoteReads, features: RetentionFeatures) {
+    const { environment, settings, registry, directory } = context
+    this.#context = context
+    const { recovery } = directory
     // The stage `unsorted` means that this is that first run: the logs from before the recovery have yet to be sorted out.
     this.#firstRunAtMs =
       recovery?.stage === 'unsorted' ? environment.clock.wallMs() : (recovery?.sortedAtMs ?? 0)
-    this.#startupTopics = new Set(options.directory.partitions().map(({ topicId }) => topicId))
-    this.#repairer = new ReplicaRepairer(options)
+    this.#startupTopics = new Set(directory.partitions().map(({ topicId }) => topicId))
+    this.#repairer = new ReplicaRepairer(context, remoteReads)
     this.#scrub = new LogScrub({
       ...environment,
       settings: settings.scrub,
       logs: () => Array.from(registry.hostedPartitions, ({ log }) => log),
     })
-    this.voterClockReader = new VoterClockReader({
-      ...options,
-      clock: environment.clock,
-      controllers: () => knownControllers(voters, registry.appliedImage),
-    })
-    const clockCheck = new ClockCheck({ environment, registry, voterClockReader: this.voterClockReader })
-    this.clockCheck = clockCheck
+    this.voterClockReader = new VoterClockReader(context)
+    this.clockCheck = new ClockCheck(context, this.voterClockReader)
+    const { clockCheck } = this
     const isHeld = (): boolean => this.#isCleanupHeld
-    this.#retention = new RetentionCheck({ ...options, clockCheck, isHeld })
-    const peers = new CompactionPeers(options)
-    this.compactionPeers = peers
-    const cleaning = { ...options, settings: settings.cleaner, clockCheck }
-    this.eraser = new LogEraser(cleaning)
-    this.letters = new LetterEraser({ ...cleaning, onUrgent: () => this.#cleaner.eraseNow() })
-    this.#cleaner = new LogCleaner({ ...cleaning, peers, isHeld, eraser: this.eraser, letters: this.letters })
+    this.#retention = new RetentionCheck(context, { ...features, clockCheck, isHeld })
+    this.compactionPeers = new CompactionPeers(context)
+    this.eraser = new LogEraser(context, clockCheck)
+    this.letters = new LetterEraser(context, () => this.#cleaner.eraseNow())
+    const { compactionPeers: peers, eraser, letters } = this
+    this.#cleaner = new LogCleaner(context, { clockCheck, isHeld, peers, eraser, letters })
   }
 
   addHandlers(router: AuthorizingRouter): void {
-    addRecordLossHandlers(router, this.#options, this.#repairer)
+    addRecordLossHandlers(router, this.#context, this.#repairer)
   }
 
   memory(): { readonly compaction: MemoryUse } {
@@ -88,9 +73,7 @@ export class LogMaintenance {
   }
 
   *problems(): Iterable<NodeFinding> {
-    yield* logProblems(this.#options.identity.nodeId, this.#options.registry, this.#scrub)
-    yield* unusedLogProblems(this.#options.identity.nodeId, this.#options, this.#startupTopics)
-    yield* savedTailProblems(this.#options.identity.nodeId, this.#options)
+    yield* logProblems(this.#context, this.#scrub, this.#startupTopics)
     yield* this.eraser.problems()
     if (!this.#isCleanupHeld) return
     yield {
@@ -103,10 +86,14 @@ export class LogMaintenance {
   }
 
   start(): void {
-    const { tasks } = this.#options
+    const { tasks, settings } = this.#context
     this.#retention.start()
     this.#repairer.wake()
-    startCheckpoints(tasks, this.#options)
+    tasks.every(
+      { name: 'log-checkpoint', onError: 'fatal' },
+      () => settings.checkpointIntervalMs,
+      (run) => checkpointLogs(this.#context, run),
+    )
     tasks.spawn({ name: 'log-scrub', onError: 'fatal' }, (run) => {
       // The scrubber logs the outcome of each pass itself.
       run.skip()
@@ -120,7 +107,7 @@ export class LogMaintenance {
   }
 
   onImage(): void {
-    if (this.#options.registry.damagedLogs.length > 0) this.startRepair()
+    if (this.#context.registry.damagedLogs.length > 0) this.startRepair()
     this.#cleaner.partitionsChanged()
   }
 
@@ -135,8 +122,8 @@ export class LogMaintenance {
 
   /** Call after `stop`. Waits for the work in flight, so that no older checkpoint can overwrite this one. */
   async writeLastCheckpoint(): Promise<void> {
-    await this.#options.tasks.stop()
-    await checkpointLogs(this.#options)
+    await this.#context.tasks.stop()
+    await checkpointLogs(this.#context)
   }
 
   /**
@@ -144,10 +131,39 @@ export class LogMaintenance {
    * a longer retention, so an operator gets time to check the configs.
    */
   get #isCleanupHeld(): boolean {
-    const { environment, settings, registry } = this.#options
+    const { environment, settings, registry } = this.#context
     const { recovery } = registry.appliedImage
     if (recovery === undefined || settings.recoveryCleanupHoldMs === 0) return false
     const sinceMs = Math.max(recovery.atMs, this.#firstRunAtMs)
     return environment.clock.wallMs() < sinceMs + settings.recoveryCleanupHoldMs
+  }
+}
+
+/**
+ * Stores the high watermarks and the producer state. It also removes the saved tails of deleted topics: the files into which a follower has
+ * copied records before it truncated them. Rejects only after a failed assertion.
+ */
+async function checkpointLogs(
+  { directory, environment, settings, registry }: HostingContext,
+  run?: TaskRun,
+): Promise<void> {
+  // A follower lowers its high watermark only when its truncation has ended, so meanwhile that can be above the log end.
+  const highWatermarks = new Map(
+    [...registry.hostedPartitions].map(({ key, highWatermark, log }) => [
+      key,
+      Math.min(highWatermark, log.logEndOffset),
+    ]),
+  )
+  try {
+    await directory.checkpoint(highWatermarks)
+    for (const { log } of [...registry.hostedPartitions])
+      await log.producers.checkpoint(settings.producerIdExpirationMs)
+    await directory.topicDirectories.savedTails.prune((topicId) =>
+      registry.appliedImage.deletedTopics.has(topicId),
+    )
+  } catch (error) {
+    if (error instanceof AssertionError) throw error
+    run?.recordFailure(error)
+    environment.log.error('checkpoint-failed', { error })
   }
 }

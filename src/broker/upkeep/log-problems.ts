@@ -9,7 +9,6 @@ import {
   type PartitionImage,
 } from '../../core/metadata/cluster-image.ts'
 import { isGivenUpTail } from '../../io/storage/directory/log-copies.ts'
-import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import type { LogScrub } from '../../io/storage/partition-log/log-scrub.ts'
 import { deleteRecordsCommand } from '../../model/delete-records-command.ts'
 import { type NodeId, partitionKey, partitionOfKey, type TopicId } from '../../model/ids.ts'
@@ -17,23 +16,54 @@ import { electionCommand } from '../../model/offline-cause.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { HostingContext } from '../partition/partition-registry.ts'
 import { acceptLossCommand } from './record-loss.ts'
 
 const PATHS_SHOWN_MAX = 5
 
 export function* logProblems(
-  nodeId: NodeId,
-  registry: PartitionRegistry,
+  context: HostingContext,
   scrub: LogScrub,
+  startupTopics: ReadonlySet<TopicId>,
 ): Iterable<NodeFinding> {
-  yield* conflictProblems(nodeId, registry)
-  yield* damageProblems(nodeId, registry)
-  yield* readProblems(nodeId, registry, scrub)
+  yield* conflictProblems(context)
+  yield* damageProblems(context)
+  yield* readProblems(context, scrub)
+  yield* unusedLogProblems(context, startupTopics)
+  yield* savedTailProblems(context)
+}
+
+/** A conflict means that a leader lacks committed records of this broker's replica, which refuses to truncate them. */
+function* conflictProblems({ nodeId, registry }: HostingContext): Iterable<NodeFinding> {
+  for (const [key, { leaderId, offset, highWatermark }] of registry.conflicts.refusals) {
+    const { topicId, partition } = partitionOfKey(key)
+    const topic = registry.appliedImage.topics.get(topicId)
+    if (topic === undefined) continue
+    const isOffline = topic.partitions[partition]?.leader === null
+    const isStandby = isStandbyNode(registry.appliedImage, nodeId)
+    yield {
+      code: 'logs-conflict',
+      message: `${isStandby ? 'Standby' : 'Broker'} ${nodeId} keeps committed records of ${topic.name}/${partition} that broker ${leaderId} lacked as leader, at offsets ${offset} to ${highWatermark - 1}`,
+      advice: `A disk was probably rolled back. ${conflictAdvice(nodeId, { isOffline, isStandby })}`,
+      command: isOffline ? electionCommand(topic.name, partition) : undefined,
+      topics: [topic.name],
+      subject: { partition },
+    }
+  }
+}
+
+function conflictAdvice(
+  nodeId: NodeId,
+  { isOffline, isStandby }: Record<'isOffline' | 'isStandby', boolean>,
+): string {
+  if (!isOffline) return 'The active controller compares the logs by itself.'
+  return isStandby
+    ? `Start the replicas that are down. If the partition stays offline, keep these records with \`vltava standby promote ${nodeId}\`, and then elect it with \`--to ${nodeId}\`.`
+    : 'Start the replicas that are down. If the partition stays offline, no log contains the others: save what you need with `vltava log dump PATH --records`, and choose a log with `--to`.'
 }
 
 /** Logs with corrupt records, or else with a gap: offsets that are neither in the object store nor on the disk. */
-function* damageProblems(nodeId: NodeId, registry: PartitionRegistry): Iterable<NodeFinding> {
+function* damageProblems({ nodeId, registry }: HostingContext): Iterable<NodeFinding> {
   const { topics, brokers } = registry.appliedImage
   for (const { topicId, partition } of registry.damagedLogs) {
     const topic = topics.get(topicId)
@@ -82,7 +112,7 @@ function* damageProblems(nodeId: NodeId, registry: PartitionRegistry): Iterable<
 }
 
 /** Elected leaders that cannot load their log from the object store, and logs that the scrubber cannot read. */
-function* readProblems(nodeId: NodeId, registry: PartitionRegistry, scrub: LogScrub): Iterable<NodeFinding> {
+function* readProblems({ nodeId, registry }: HostingContext, scrub: LogScrub): Iterable<NodeFinding> {
   const { topics } = registry.appliedImage
   for (const { topicId, partition, leader, remote } of registry.hostedPartitions) {
     const remoteProblem = remote?.problem ?? null
@@ -114,42 +144,12 @@ function* readProblems(nodeId: NodeId, registry: PartitionRegistry, scrub: LogSc
   }
 }
 
-/** A conflict means that a leader lacks committed records of this broker's replica, which refuses to truncate them. */
-function* conflictProblems(nodeId: NodeId, registry: PartitionRegistry): Iterable<NodeFinding> {
-  for (const [key, { leaderId, offset, highWatermark }] of registry.conflicts.refusals) {
-    const { topicId, partition } = partitionOfKey(key)
-    const topic = registry.appliedImage.topics.get(topicId)
-    if (topic === undefined) continue
-    const isOffline = topic.partitions[partition]?.leader === null
-    const isStandby = isStandbyNode(registry.appliedImage, nodeId)
-    yield {
-      code: 'logs-conflict',
-      message: `${isStandby ? 'Standby' : 'Broker'} ${nodeId} keeps committed records of ${topic.name}/${partition} that broker ${leaderId} lacked as leader, at offsets ${offset} to ${highWatermark - 1}`,
-      advice: `A disk was probably rolled back. ${conflictAdvice(nodeId, { isOffline, isStandby })}`,
-      command: isOffline ? electionCommand(topic.name, partition) : undefined,
-      topics: [topic.name],
-      subject: { partition },
-    }
-  }
-}
-
-function conflictAdvice(
-  nodeId: NodeId,
-  { isOffline, isStandby }: Record<'isOffline' | 'isStandby', boolean>,
-): string {
-  if (!isOffline) return 'The active controller compares the logs by itself.'
-  return isStandby
-    ? `Start the replicas that are down. If the partition stays offline, keep these records with \`vltava standby promote ${nodeId}\`, and then elect it with \`--to ${nodeId}\`.`
-    : 'Start the replicas that are down. If the partition stays offline, no log contains the others: save what you need with `vltava log dump PATH --records`, and choose a log with `--to`.'
-}
-
 /**
  * The logs that a forced recovery, or a reassignment during a conflict, has left on the disk.
  * @param startupTopics the topics that had logs at startup. A later log may exist before the image with its topic is published.
  */
-export function* unusedLogProblems(
-  nodeId: NodeId,
-  { directory, registry }: { readonly directory: LogDirectory; readonly registry: PartitionRegistry },
+function* unusedLogProblems(
+  { nodeId, directory, registry }: HostingContext,
   startupTopics: ReadonlySet<TopicId>,
 ): Iterable<NodeFinding> {
   const { recovery, topics, deletedTopics } = registry.appliedImage
@@ -172,10 +172,7 @@ export function* unusedLogProblems(
  * A saved tail is a file with records that a follower copied before it truncated them. They are doubtful if the follower could not tell
  * whether they were committed, and given up if a forced recovery has dropped them.
  */
-export function* savedTailProblems(
-  nodeId: NodeId,
-  { directory, registry }: { readonly directory: LogDirectory; readonly registry: PartitionRegistry },
-): Iterable<NodeFinding> {
+export function* savedTailProblems({ nodeId, directory, registry }: HostingContext): Iterable<NodeFinding> {
   const { topics } = registry.appliedImage
   const { files, skipped } = directory.topicDirectories.savedTails
   const nameOf = (topicId: TopicId): string => topics.get(topicId)?.name ?? 'unknown topic'

@@ -2,7 +2,7 @@
 // their loss. The leader checks that no other replica has the records, and removes the ranges from its log. Followers with the same damage
 // then repair it from the leader. "Erase" means that removal here, and not the erasure of a key.
 import { operand } from '../../base/printable.ts'
-import { type ClusterImage, hostsOf, isStandbyNode, partitionOf } from '../../core/metadata/cluster-image.ts'
+import { hostsOf, isStandbyNode, partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import {
   acceptRecordLoss,
@@ -13,11 +13,12 @@ import type { CorruptRange } from '../../io/storage/partition-log/log-corruption
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
 import { eraseRange, findEndangeredTransaction } from '../../io/storage/partition-log/range-erasure.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { type NodeId, partitionKey, type TopicPartition } from '../../model/ids.ts'
+import { type NodeId, partitionKey, partitionName, type TopicPartition } from '../../model/ids.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import { type AuthorizingRouter, perRequest } from '../../security/acl/native-policy.ts'
-import type { ReplicaRepairer, ReplicaRepairerOptions } from './replica-repairer.ts'
+import type { HostingContext } from '../partition/partition-registry.ts'
+import type { ReplicaRepairer } from './replica-repairer.ts'
 
 const REQUEST_TIMEOUT_MS = 3_000
 
@@ -25,40 +26,36 @@ type Request = RequestOf<typeof acceptRecordLoss>
 type Description = ResponseOf<typeof describeCorruptRanges>
 type ListedRange = Request['ranges'][number]
 
-export interface RecordLossOptions extends ReplicaRepairerOptions {
-  readonly freshImage: () => Promise<ClusterImage>
-}
-
 export function acceptLossCommand(topic: string, partition: number): string {
-  return `partition accept-loss ${operand(`${topic}/${partition}`)}`
+  return `partition accept-loss ${operand(partitionName({ topic, partition }))}`
 }
 
 export function addRecordLossHandlers(
   router: AuthorizingRouter,
-  options: RecordLossOptions,
+  context: HostingContext,
   repairer: ReplicaRepairer,
 ): void {
   router.handle(
     describeCorruptRanges,
     perRequest(ACTIONS.describeTopic, ({ topicId }) => ({ topicId })),
     async ({ body }) => {
-      const { log } = options.registry.require(partitionKey(body.topicId, body.partition))
+      const { log } = context.registry.require(partitionKey(body.topicId, body.partition))
       const corruptRanges = log.health.corruptRanges
         .filter(({ offset, endOffset }) => offset < endOffset)
         .slice(0, LOST_RANGES_MAX)
       const ranges = corruptRanges.map(({ offset, endOffset }) => ({ startOffset: offset, endOffset }))
       const copies =
         body.comparesCopies && ranges.length > 0
-          ? await compareCopies(options, body, corruptRanges)
+          ? await compareCopies(context, body, corruptRanges)
           : undefined
-      return { body: { brokerId: options.identity.nodeId, logEndOffset: log.logEndOffset, ranges, copies } }
+      return { body: { brokerId: context.nodeId, logEndOffset: log.logEndOffset, ranges, copies } }
     },
   )
   router.handle(
     acceptRecordLoss,
     perRequest(ACTIONS.deleteRecords, ({ topicId }) => ({ topicId })),
     async ({ body }) => {
-      await repairer.betweenRepairs(() => acceptLoss(options, body))
+      await repairer.betweenRepairs(() => acceptLoss(context, body))
       // Wake the repair task, which would otherwise count as failing until the end of its backoff.
       repairer.wake()
       return { body: {} }
@@ -67,11 +64,11 @@ export function addRecordLossHandlers(
 }
 
 /** Every check precedes the first change, so a refusal has changed nothing. */
-async function acceptLoss(options: RecordLossOptions, request: Request): Promise<void> {
-  const { registry, identity, environment } = options
+async function acceptLoss(context: HostingContext, request: Request): Promise<void> {
+  const { registry, nodeId, environment } = context
   const { topicId, partition } = request
   // Stale metadata could lack a replica that has the records.
-  const image = await options.freshImage()
+  const image = await context.freshImage()
   const topic = image.topics.get(topicId)?.name
   if (topic === undefined) throw refusal('The topic has been deleted since the loss was listed.')
   const role = registry.require(partitionKey(topicId, partition)).requireLeader()
@@ -90,7 +87,7 @@ async function acceptLoss(options: RecordLossOptions, request: Request): Promise
   if (grown !== undefined)
     throw refusal(`The damage now spans ${offsetsText(grown)}, which is more than was listed. List it again.`)
   for (const brokerId of hostsOf(image, assigned))
-    if (brokerId !== identity.nodeId) await requireNoCopy(options, brokerId, { topicId, partition }, accepted)
+    if (brokerId !== nodeId) await requireNoCopy(context, brokerId, { topicId, partition }, accepted)
   for (const range of accepted) await requireErasable(log, range)
   for (const { offset, endOffset } of accepted) {
     if (role.hasEnded)
@@ -106,19 +103,17 @@ async function acceptLoss(options: RecordLossOptions, request: Request): Promise
 }
 
 async function compareCopies(
-  options: RecordLossOptions,
+  context: HostingContext,
   target: TopicPartition,
   ranges: readonly CorruptRange[],
 ): Promise<Description['copies']> {
-  const image = options.registry.appliedImage
+  const image = context.registry.appliedImage
   const assigned = partitionOf(image, target)
-  const others = (assigned === null ? [] : hostsOf(image, assigned)).filter(
-    (id) => id !== options.identity.nodeId,
-  )
+  const others = (assigned === null ? [] : hostsOf(image, assigned)).filter((id) => id !== context.nodeId)
   if (others.length === 0) return undefined
   return await Promise.all(
     others.map(async (brokerId) => {
-      const kept = await findKeptRange(options, brokerId, target, ranges)
+      const kept = await findKeptRange(context, brokerId, target, ranges)
       const state =
         kept instanceof VltavaError ? 'unknown' : kept === undefined ? 'lacks-records' : 'has-records'
       return { brokerId, isStandby: isStandbyNode(image, brokerId), state } as const
@@ -128,7 +123,7 @@ async function compareCopies(
 
 /** Asks another broker for its copy. Returns a range of which it has records, undefined if it has none, or the error of the request. */
 async function findKeptRange(
-  { peers }: RecordLossOptions,
+  { peers }: HostingContext,
   brokerId: NodeId,
   { topicId, partition }: TopicPartition,
   ranges: readonly CorruptRange[],
@@ -150,12 +145,12 @@ async function findKeptRange(
 }
 
 async function requireNoCopy(
-  options: RecordLossOptions,
+  context: HostingContext,
   brokerId: NodeId,
   target: TopicPartition,
   ranges: readonly CorruptRange[],
 ): Promise<void> {
-  const kept = await findKeptRange(options, brokerId, target, ranges)
+  const kept = await findKeptRange(context, brokerId, target, ranges)
   if (kept instanceof VltavaError)
     throw refusal(
       `The replica on broker ${brokerId} may have the records, but did not report them (${kept.code}). Start that broker, and the log is repaired by itself.`,

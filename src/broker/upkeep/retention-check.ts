@@ -2,25 +2,31 @@
 // broker leads. Followers trim their logs to the leader's log start offset. So only the leader's clock decides, and a replica
 // without a leader deletes nothing.
 import type { TaskRun } from '../../base/async/task-monitor.ts'
-import type { PeriodicTask, TaskScope } from '../../base/async/task-scope.ts'
+import type { PeriodicTask } from '../../base/async/task-scope.ts'
 import type { Clock } from '../../base/clock.ts'
 import {
+  agesFromMs,
+  firstOffsetArrivedSince,
   isExpired,
+  isPlausibleTime,
   lacksAge,
+  markAfter,
   planRetention,
   type RetentionClockReading,
   type RetentionPlan,
+  segmentSpanMs,
   type TimedRetentionLimits,
   wallTimeAt,
 } from '../../core/log/retention.ts'
 import { SegmentRemovedError } from '../../io/storage/files/file-pool.ts'
+import type { TimestampAndOffset } from '../../io/storage/partition-log/timestamp-lookup.ts'
+import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { HostingContext } from '../partition/partition-registry.ts'
+import { findTimestamp } from '../partition/timestamp-search.ts'
 import type { ClockCheck } from './clock-check.ts'
-import { OverdueRecords } from './overdue-records.ts'
 
 /** What limits the retention of a topic with `retention.wait.for.queues`. A failed request means that nothing may be deleted. */
 export interface QueueRetentionLimit {
@@ -30,33 +36,32 @@ export interface QueueRetentionLimit {
   deletableBelow(role: LeaderRole, expiredBelow: Offset): Promise<Offset>
 }
 
-export interface RetentionCheckOptions {
-  readonly environment: BrokerEnvironment
-  readonly tasks: TaskScope
-  readonly settings: Pick<BrokerSettings, 'retentionCheckIntervalMs'>
-  readonly registry: Pick<PartitionRegistry, 'hostedPartitions'>
-  readonly clockCheck: Pick<ClockCheck, 'now'>
+/** What the broker's features add to retention. */
+export interface RetentionFeatures {
   readonly queueRetention: () => QueueRetentionLimit
-  /**
-   * While it returns true, nothing is deleted. That is so for a while after a forced recovery, because the recovered metadata may lack a
-   * change to a longer retention, and an operator needs time to check the configs.
-   */
-  readonly isHeld?: () => boolean
   /** Returns true if tiering applies retention to this partition instead. */
-  readonly requestTieredRetention?: ((partition: Partition) => boolean) | undefined
+  readonly requestTieredRetention: (partition: Partition) => boolean
+}
+
+interface RetentionParts extends RetentionFeatures {
+  readonly clockCheck: Pick<ClockCheck, 'now'>
+  /** While it returns true, nothing is deleted. */
+  readonly isHeld: () => boolean
 }
 
 export class RetentionCheck {
-  readonly #options: RetentionCheckOptions
+  readonly #context: HostingContext
+  readonly #parts: RetentionParts
   readonly #overdueRecords = new OverdueRecords()
   #task: PeriodicTask | null = null
 
-  constructor(options: RetentionCheckOptions) {
-    this.#options = options
+  constructor(context: HostingContext, parts: RetentionParts) {
+    this.#context = context
+    this.#parts = parts
   }
 
   start(): void {
-    const { tasks, settings } = this.#options
+    const { tasks, settings } = this.#context
     this.#task = tasks.every(
       { name: 'log-retention', onError: 'fatal', isCleanup: true },
       () => settings.retentionCheckIntervalMs,
@@ -70,8 +75,8 @@ export class RetentionCheck {
   }
 
   async #check(run: TaskRun): Promise<void> {
-    const partitions = [...this.#options.registry.hostedPartitions]
-    const time = await this.#options.clockCheck.now()
+    const partitions = [...this.#context.registry.hostedPartitions]
+    const time = await this.#parts.clockCheck.now()
     const waiting = new Set(partitions.filter(waitsForQueues))
     // The other topics go first, so that a coordinator that does not respond cannot delay them.
     await this.#checkPartitions(
@@ -80,7 +85,7 @@ export class RetentionCheck {
       run,
     )
     const roles = [...waiting].flatMap(({ leader }) => leader ?? [])
-    if (roles.length > 0 && !this.#options.tasks.isStopped) await this.#options.queueRetention().poll(roles)
+    if (roles.length > 0 && !this.#context.tasks.isStopped) await this.#parts.queueRetention().poll(roles)
     await this.#checkPartitions(waiting, time, run)
   }
 
@@ -90,14 +95,14 @@ export class RetentionCheck {
     run: TaskRun,
   ): Promise<void> {
     for (const partition of partitions) {
-      if (this.#options.tasks.isStopped) return
+      if (this.#context.tasks.isStopped) return
       await this.#runAndLogFailure(partition, run, async () => {
         await partition.log.rollIfOld()
-        if (this.#options.isHeld?.() !== true) await this.#applyRetention(partition, time)
+        if (!this.#parts.isHeld()) await this.#applyRetention(partition, time)
       })
       // This comes last, because it can fail on a full disk, where retention must still work.
       await this.#runAndLogFailure(partition, run, async () => {
-        await markUndatedSegments(partition, time, this.#options.environment.clock)
+        await markUndatedSegments(partition, time, this.#context.environment.clock)
         await partition.log.saveArrivals()
       })
     }
@@ -108,8 +113,8 @@ export class RetentionCheck {
     const { settings } = log
     const { cleanupDeletes, retentionMs, retentionBytes } = settings
     if (leader === null || !cleanupDeletes || (retentionMs === null && retentionBytes === null)) return
-    const { requestTieredRetention, queueRetention } = this.#options
-    if (requestTieredRetention?.(partition)) return
+    const { requestTieredRetention, queueRetention } = this.#parts
+    if (requestTieredRetention(partition)) return
     const currentLimits = (): TimedRetentionLimits => ({
       retentionMs,
       retentionBytes,
@@ -135,11 +140,11 @@ export class RetentionCheck {
       ? await queueRetention().deletableBelow(leader, plan.logStartOffset)
       : plan.logStartOffset
     // Drop the plan if the leadership, the tiering or the configs have changed during the awaits.
-    if (partition.leader !== leader || requestTieredRetention?.(partition)) return
+    if (partition.leader !== leader || requestTieredRetention(partition)) return
     if (log.settings !== settings || offset <= log.logStartOffset) return
     const deleted = offset === plan.logStartOffset ? plan : { logStartOffset: offset, cause: plan.cause }
     const { topicId, partition: index } = partition
-    this.#options.environment.log.info('log-retention', { topicId, partition: index, ...deleted })
+    this.#context.environment.log.info('log-retention', { topicId, partition: index, ...deleted })
     await log.deleteRecordsBefore(offset)
   }
 
@@ -152,7 +157,7 @@ export class RetentionCheck {
       if (error instanceof SegmentRemovedError) return
       run.recordFailure(error)
       const { topicId, partition: index } = partition
-      this.#options.environment.log.warn('retention-failed', { topicId, partition: index, error })
+      this.#context.environment.log.warn('retention-failed', { topicId, partition: index, error })
     }
   }
 }
@@ -197,4 +202,57 @@ async function planForFullFollower(
 
 function waitsForQueues({ leader, log }: Partition): boolean {
   return leader !== null && log.settings.retentionWaitsForQueues && log.logStartOffset < log.logEndOffset
+}
+
+/** Damage is reported and repaired elsewhere, and the next check repeats a search that a deletion has overtaken. */
+const IGNORED_ERRORS: readonly string[] = ['CORRUPT_MESSAGE', 'REMOTE_OBJECT_DAMAGED', 'OFFSET_NOT_AVAILABLE']
+
+/**
+ * Finds expired records in a segment or object that retention cannot delete yet, because it also has young records. A segment spans that
+ * long if the retention was lowered, if a new replica copied it in one go, or if compaction merged it. The log start then moves into it.
+ */
+export class OverdueRecords {
+  /** Spares each check a read of the log. */
+  readonly #firstRecords = new WeakMap<LeaderRole, TimestampAndOffset>()
+
+  /** Returns null if nothing is to be deleted. */
+  async plan(
+    role: LeaderRole,
+    limits: TimedRetentionLimits,
+  ): Promise<Pick<RetentionPlan, 'logStartOffset' | 'cause'> | null> {
+    try {
+      const logStartOffset = await this.#expiredBelow(role, limits)
+      return logStartOffset > role.log.logStartOffset ? { logStartOffset, cause: 'retention.ms' } : null
+    } catch (error) {
+      if (error instanceof VltavaError && (role.hasEnded || IGNORED_ERRORS.includes(error.code))) return null
+      throw error
+    }
+  }
+
+  async #expiredBelow(role: LeaderRole, { retentionMs, time }: TimedRetentionLimits): Promise<Offset> {
+    if (retentionMs === null || !time.isTrusted) return 0
+    const first = await this.#firstRecord(role)
+    if (first === null) return 0
+    const { marks } = role.log.arrivals
+    const expiredBeforeMs = Math.ceil(time.wallMs - retentionMs)
+    const record = { endOffset: first.offset + 1, maxTimestampMs: first.timestampMs }
+    const fromMs = agesFromMs(record, { arrivals: marks }, time.wallMs)
+    // A start inside a segment costs every replica a checkpoint, so ordinary segments get the time to expire as a whole.
+    if (fromMs === null || fromMs >= expiredBeforeMs - 2 * segmentSpanMs(retentionMs)) return 0
+    // A search by time would stop at a timestamp in the future.
+    if (!isPlausibleTime(first.timestampMs, time.wallMs))
+      return Math.min(role.deletableBelow, markAfter(marks, record.endOffset, time.wallMs)!.offset)
+    const endOffset = Math.min(role.deletableBelow, firstOffsetArrivedSince(marks, expiredBeforeMs))
+    return (await findTimestamp(role, { timestampMs: expiredBeforeMs, endOffset }))?.offset ?? endOffset
+  }
+
+  async #firstRecord(role: LeaderRole): Promise<TimestampAndOffset | null> {
+    const { deletableBelow: endOffset, log } = role
+    if (endOffset <= log.logStartOffset) return null
+    const known = this.#firstRecords.get(role)
+    if (known !== undefined && known.offset >= log.logStartOffset) return known
+    const first = await findTimestamp(role, { timestampMs: 0, endOffset })
+    if (first !== null) this.#firstRecords.set(role, first)
+    return first
+  }
 }

@@ -43,7 +43,7 @@ export interface LetterTopic {
   readonly hasKeyIndex: boolean
 }
 
-export interface LetterChunk {
+interface LetterChunk {
   readonly letters: readonly StoredLetter[]
   readonly nextOffset: Offset
   readonly sizeBytes: number

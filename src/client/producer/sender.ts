@@ -6,7 +6,7 @@
 // 3. With idempotence, it gives the batch a sequence number, by which the leader recognizes a retry and keeps the batches in order.
 // 4. It sends the batches in produce requests (`#send`), and sleeps until the next batch is due or an event wakes it.
 //
-// The request arrives in src/broker/requests/produce-flow.ts, and the loop does not wait for it. After the response (`#handleResponse`),
+// The request arrives in src/broker/requests/produce-handler.ts, and the loop does not wait for it. After the response (`#handleResponse`),
 // each batch is acknowledged, retried, split in two or failed, in the order of its partition's batches. An error is *definite* if the batch
 // was certainly not appended.
 //

@@ -3,7 +3,7 @@
 // `toResponse` translates the result for Kafka's response.
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { ConsumerPosition } from '../../broker/fetch/consumer-fetch.ts'
-import type { PartitionData } from '../../broker/fetch/partition-data.ts'
+import type { PartitionData } from '../../broker/fetch/fetch-data.ts'
 import { isStandbyNode, type PartitionImage } from '../../core/metadata/cluster-image.ts'
 import type { fetchApi } from '../../formats/kafka-wire/apis/fetch.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'

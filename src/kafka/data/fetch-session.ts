@@ -6,7 +6,7 @@
 // - The broker's session reports each partition that a request lists. Kafka's reports it only if something has changed.
 //
 // A request visits only the partitions that it lists, and those for which the previous response had records or an error.
-import type { PartitionData } from '../../broker/fetch/partition-data.ts'
+import type { PartitionData } from '../../broker/fetch/fetch-data.ts'
 import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
 import { PartitionMap, type TopicPartition } from '../../model/ids.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'

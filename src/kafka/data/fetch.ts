@@ -3,8 +3,7 @@
 // fetch session (KIP-227), only the partitions that may have changed are planned again.
 import { groupBy } from '../../base/group-by.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import type { FetchResult } from '../../broker/fetch/fetch-handler.ts'
-import type { FetchRequest } from '../../broker/fetch/fetch-strategy.ts'
+import type { FetchRequest, FetchResult } from '../../broker/fetch/fetch-data.ts'
 import { fetchApi } from '../../formats/kafka-wire/apis/fetch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { FETCH_RESPONSE_MAX_BYTES, KAFKA_WAIT_MAX_MS } from '../../model/limits.ts'

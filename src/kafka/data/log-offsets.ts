@@ -1,6 +1,6 @@
 // Serves Kafka's ListOffsets and OffsetForLeaderEpoch. In ListOffsets, a negative timestamp selects a special offset, such as the latest.
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import type { OffsetSpec } from '../../broker/requests/list-offsets-flow.ts'
+import type { OffsetSpec } from '../../broker/requests/list-offsets.ts'
 import { isTiered } from '../../core/metadata/settings/topic-configs.ts'
 import type { listOffsetsApi, offsetForLeaderEpochApi } from '../../formats/kafka-wire/apis/log-offsets.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'

@@ -1,7 +1,7 @@
 // Serves Kafka's Produce. The handler makes the checks that are specific to Kafka's protocol, passes the batches to the broker's produce
 // handler, which native clients use too, and translates the results into Kafka's error codes.
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import type { PartitionAppend } from '../../broker/requests/produce-flow.ts'
+import type { PartitionAppend } from '../../broker/requests/produce-handler.ts'
 import { PRODUCE_TOPIC_IDS_VERSION, produceApi } from '../../formats/kafka-wire/apis/produce.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import {

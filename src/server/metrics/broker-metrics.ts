@@ -3,7 +3,7 @@
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { TopicCounters } from '../../broker/common/broker-counters.ts'
 import type { LeaderRole } from '../../broker/partition/leader-role.ts'
-import { replicaLags, replicaLagsWithoutBytes } from '../../broker/partition/replica-lag.ts'
+import { replicaLags, replicaLagsWithoutBytes } from '../../broker/requests/describe-replicas.ts'
 import { nonObserverReplicas } from '../../core/metadata/cluster-image.ts'
 import type { NodeId } from '../../model/ids.ts'
 import {

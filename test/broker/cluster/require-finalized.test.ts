@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { requireFinalized } from '../../../src/broker/cluster/require-finalized.ts'
+import { requireFinalized } from '../../../src/broker/feature/broker-feature.ts'
 import { METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
 import { clusterOf } from '../../core/metadata/cluster-fixture.ts'
 

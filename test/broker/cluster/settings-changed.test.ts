@@ -10,6 +10,7 @@ import { RetentionCheck } from '../../../src/broker/upkeep/retention-check.ts'
 import { EMPTY_IMAGE } from '../../../src/core/metadata/cluster-image.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { MemoryProcess } from '../../../src/testing/process/memory-process.ts'
+import { testContext } from '../test-context.ts'
 
 const DAY_MS = 86_400_000
 
@@ -35,13 +36,11 @@ describe('a setting changes while something waits by it', () => {
         return []
       },
     }
-    const retention = new RetentionCheck({
-      tasks,
-      environment: of,
-      settings,
-      registry,
+    const retention = new RetentionCheck(testContext({ tasks, environment: of, settings, registry }), {
       clockCheck,
+      isHeld: () => false,
       queueRetention: () => expect.unreachable(),
+      requestTieredRetention: () => false,
     })
     retention.start()
     clock.advance(1_000)
@@ -77,13 +76,11 @@ describe('a setting changes while something waits by it', () => {
       },
     }
     const partition = { key: 'k', compactableBelow: 0, log: { compaction } } as unknown as Partition
-    const cleaner = new LogCleaner({
-      tasks,
-      environment: of,
-      settings,
-      registry: { hostedPartitions: [partition], appliedImage: EMPTY_IMAGE, find: () => partition },
-      clockCheck,
-    })
+    const registry = { hostedPartitions: [partition], appliedImage: EMPTY_IMAGE, find: () => partition }
+    const cleaner = new LogCleaner(
+      testContext({ tasks, environment: of, settings: { cleaner: settings }, registry }),
+      { clockCheck },
+    )
     cleaner.partitionsChanged()
     await setImmediate()
     expect(looks).toBe(1)

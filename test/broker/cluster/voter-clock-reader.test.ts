@@ -1,10 +1,12 @@
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
 import { TaskScope } from '../../../src/base/async/task-scope.ts'
-import { VoterClockReader } from '../../../src/broker/cluster/voter-clock-reader.ts'
 import type { ConnectPeer } from '../../../src/broker/common/broker-environment.ts'
+import { VoterClockReader } from '../../../src/broker/upkeep/clock-check.ts'
+import { EMPTY_IMAGE } from '../../../src/core/metadata/cluster-image.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
+import { testContext } from '../test-context.ts'
 
 type Voter = 'answers' | 'silent' | 'unreachable' | 'no-voter'
 
@@ -22,10 +24,12 @@ function asking(kinds: readonly Voter[]) {
         : Promise.resolve({ body: { controllerId: 1, term: 1, wallMs: nodeId } })
     return { request }
   }) as unknown as ConnectPeer
-  const controllers = () =>
-    kinds.map((kind, i) => ({ nodeId: i + 1, url: null, isVoter: kind !== 'no-voter' }))
+  const configured = kinds.map((_, i) => ({ nodeId: i + 1, url: null }))
+  const image = () => ({ ...EMPTY_IMAGE, voters: configured.filter((_, i) => kinds[i] !== 'no-voter') })
   const tasks = new TaskScope({ clock, process: { fail: (reason) => expect.unreachable(reason) } })
-  const voterTimes = new VoterClockReader({ clock, tasks, connectPeer, controllers })
+  const voterTimes = new VoterClockReader(
+    testContext({ environment: { clock }, tasks, connectPeer, voters: configured, image }),
+  )
   const told = async (asking: ReturnType<VoterClockReader['query']>) =>
     (await asking).map(({ nodeId, response }) => [nodeId, response?.wallMs ?? null])
   return { clock, tasks, asked, voterTimes, told }

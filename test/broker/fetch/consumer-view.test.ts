@@ -50,7 +50,7 @@ describe('toConsumerView', () => {
       const before = Buffer.from(stored)
       const view = toConsumerView(
         { batches: [stored], aborted },
-        { cpu, readBuffers: { isLent: () => isLent } },
+        { cpu, readBuffers: { isLent: () => isLent } as never },
       )
       expect(rangesOf(view)).toEqual([
         [0, 2, 0],

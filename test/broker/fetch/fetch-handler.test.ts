@@ -1,17 +1,20 @@
 import { describe, expect, it } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
-import { FetchHandler } from '../../../src/broker/fetch/fetch-handler.ts'
+import type { FetchRequest } from '../../../src/broker/fetch/fetch-data.ts'
 import {
   dataResult,
   type PartitionData,
+  toPartitionResponse,
   ZERO_REPLICA_BOUNDS,
-} from '../../../src/broker/fetch/partition-data.ts'
+} from '../../../src/broker/fetch/fetch-data.ts'
+import { FetchHandler, type FetchStrategy } from '../../../src/broker/fetch/fetch-handler.ts'
 import { ResponseMemoryBudget } from '../../../src/broker/fetch/response-memory-budget.ts'
 import { ParkedFetches, PendingAcks } from '../../../src/broker/partition/delayed-requests.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { settle } from '../../io/net/settle.ts'
 import { TOPIC_ID } from '../../io/storage/fixtures.ts'
+import { testContext } from '../test-context.ts'
 
 /** The connection of a fetch, as far as a parked read cares. */
 class Reader {
@@ -43,29 +46,27 @@ function serving(read: () => PartitionData | Promise<PartitionData>, canPark = t
   const clock = new ManualClock()
   const fetches = new ParkedFetches()
   const reader = new Reader()
-  const budget = new ResponseMemoryBudget({ clock, log: silentLog, maxBytes: 2 ** 28 })
+  const budget = new ResponseMemoryBudget({ clock, log: silentLog }, 2 ** 28)
   // The budget watches a connection from its first lease on.
   budget.reserve(reader, 'follower', 0)
   const counts = { reads: 0, responses: 0 }
-  const handler = new FetchHandler({
-    clock,
-    budget,
-    servesFollowers: true,
-    sessionsMaxBytes: 0,
-    strategy: {
-      createReadPosition: () => ({ maxBytes: 100 }),
-      servingRole: () => null,
-      waitListsFor: () => (canPark ? [fetches] : []),
-      read: () => {
-        counts.reads++
-        return read()
-      },
-      hasRecordsToRead: () => false,
-      onResponse: () => {
-        counts.responses++
-      },
+  const strategy: FetchStrategy<FetchRequest, { readonly maxBytes: number }> = {
+    fetcher: 'follower',
+    addPartitions: (request, added) =>
+      added.add(request.partitions[0]!, { maxBytes: 100 }, null, canPark ? [fetches] : []),
+    isCaughtUp: () => false,
+    read: () => {
+      counts.reads++
+      return read()
     },
-  })
+    hasMore: () => false,
+    toResponse: (_, data) => {
+      counts.responses++
+      return toPartitionResponse(data)
+    },
+    positionAfter: () => null,
+  }
+  const handler = new FetchHandler(testContext({ environment: { clock } }), budget, strategy, 0)
   const partitions = [{ topicId: TOPIC_ID, partition: 0 }]
   const request = { minBytes: MIN_BYTES, maxBytes: 100, partitions, session: null, forgotten: [] }
   const fetch = (maxWaitMs = 500) => handler.handle({ ...request, maxWaitMs }, reader)

@@ -19,7 +19,7 @@ async function leading(memoryMaxBytes = Number.POSITIVE_INFINITY) {
   const { partition } = hosted
   const environment = { ...hosted.environment, process: { ...hosted.environment.process, memoryMaxBytes } }
   const counters = new BrokerCounters()
-  const flow = new ConsumerFetch({ ...hosted, environment, counters })
+  const flow = new ConsumerFetch({ ...hosted.context, environment, counters }, hosted.budget)
   hosted.followerReaches(5)
   return {
     ...hosted,

@@ -1,8 +1,7 @@
 // A leader and the fetches of its follower, with sessions and, as an older follower fetches, without.
 import { describe, expect, it, vi } from 'vitest'
-import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
+import { HIGH_WATERMARK_DELAY_MIN_MS } from '../../../src/broker/fetch/fetch-sessions.ts'
 import { FollowerFetch } from '../../../src/broker/fetch/follower-fetch.ts'
-import { HIGH_WATERMARK_DELAY_MIN_MS } from '../../../src/broker/fetch/high-watermark-delay.ts'
 import { ReassignmentThrottle } from '../../../src/broker/following/reassignment-throttle.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../../src/core/metadata/cluster-image.ts'
 import type { RequestOf } from '../../../src/formats/protocol/api.ts'
@@ -57,12 +56,7 @@ async function leading(moving: Moving = { image: EMPTY_IMAGE, bytesPerSecond: nu
     { ...hosted.context, image: () => moving.image },
     () => moving.bytesPerSecond,
   )
-  const flow = new FollowerFetch({
-    ...hosted,
-    followerLiveness: hosted.contacts,
-    counters: new BrokerCounters(),
-    throttle,
-  })
+  const flow = new FollowerFetch(hosted.context, hosted.budget, hosted.contacts, throttle)
   const notes: unknown[] = []
   const connection = {
     identity: { nodeId: 2 },

@@ -2,16 +2,16 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { totalBytes } from '../../../src/base/bytes.ts'
-import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
-import { readWithinBudget } from '../../../src/broker/fetch/budgeted-read.ts'
 import { ConsumerFetch } from '../../../src/broker/fetch/consumer-fetch.ts'
-import type { FetchResult } from '../../../src/broker/fetch/fetch-handler.ts'
+import type { FetchResult } from '../../../src/broker/fetch/fetch-data.ts'
 import {
   MEMORY_WAIT_MIN_MS,
+  NO_SEND_PROGRESS_MAX_MS,
+  RESPONSE_SEND_MAX_MS,
   type ReadPriority,
   ResponseMemoryBudget,
+  readWithinBudget,
 } from '../../../src/broker/fetch/response-memory-budget.ts'
-import { NO_SEND_PROGRESS_MAX_MS, RESPONSE_SEND_MAX_MS } from '../../../src/broker/fetch/slow-readers.ts'
 import type { RequestOf } from '../../../src/formats/protocol/api.ts'
 import type { fetch } from '../../../src/formats/protocol/fetch.ts'
 import { PendingResponse, type ResponseOutput, type SendQueue } from '../../../src/io/net/pending-response.ts'
@@ -81,8 +81,8 @@ async function leading(source: string, { batches = 40, batchBytes = 100 * KIB } 
   const hosted = await hostedPartition(1, { tailCacheBytes: source === 'cache' ? 64 * MIB : 0 })
   const { clock, partition } = hosted
   const warnings = new RecordingLog()
-  const budget = new ResponseMemoryBudget({ clock, log: warnings, maxBytes: BUDGET_BYTES })
-  const flow = new ConsumerFetch({ ...hosted, budget, counters: new BrokerCounters() })
+  const budget = new ResponseMemoryBudget({ clock, log: warnings }, BUDGET_BYTES)
+  const flow = new ConsumerFetch(hosted.context, budget)
   const batch = batchOf({ text: 'x', paddingBytes: batchBytes })
   const append = async (count: number): Promise<void> => {
     for (let i = 0; i < count; i++) await partition.log.appendAsLeader(batch.slice(), 3).written
@@ -287,7 +287,7 @@ describe('a fetch without memory', () => {
 describe('response budget', () => {
   function newBudget(maxBytes = BUDGET_BYTES) {
     const clock = new ManualClock()
-    return { clock, budget: new ResponseMemoryBudget({ clock, log: new RecordingLog(), maxBytes }) }
+    return { clock, budget: new ResponseMemoryBudget({ clock, log: new RecordingLog() }, maxBytes) }
   }
 
   it('a single reader and the default of a large machine -> the largest response', () => {

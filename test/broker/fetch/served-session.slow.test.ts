@@ -3,16 +3,17 @@
 import fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
-import { FetchHandler } from '../../../src/broker/fetch/fetch-handler.ts'
-import { BrokerFetchSession } from '../../../src/broker/fetch/fetch-sessions.ts'
-import type { FetchRequest, FetchStrategy } from '../../../src/broker/fetch/fetch-strategy.ts'
 import {
   dataResult,
   errorResult,
+  type FetchRequest,
   type PartitionData,
   type PartitionResponse,
+  toPartitionResponse,
   ZERO_REPLICA_BOUNDS,
-} from '../../../src/broker/fetch/partition-data.ts'
+} from '../../../src/broker/fetch/fetch-data.ts'
+import { FetchHandler, type FetchStrategy } from '../../../src/broker/fetch/fetch-handler.ts'
+import { BrokerFetchSession } from '../../../src/broker/fetch/fetch-sessions.ts'
 import { ResponseMemoryBudget } from '../../../src/broker/fetch/response-memory-budget.ts'
 import { ParkedFetches } from '../../../src/broker/partition/delayed-requests.ts'
 import { wireError } from '../../../src/formats/protocol/error-schema.ts'
@@ -25,6 +26,7 @@ import type { Connection } from '../../../src/io/net/connection.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
 import { FETCH_SESSION_REQUESTS_MAX, FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../../src/model/limits.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
+import { testContext } from '../test-context.ts'
 
 const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAA'
 const PARTITIONS = 4
@@ -54,19 +56,18 @@ interface Stated {
   readonly role: object
 }
 
-type Request = FetchRequest & { readonly partitions: readonly Position[] }
+type Request = Omit<FetchRequest, 'partitions'> & { readonly partitions: readonly Position[] }
 
 /** The leader: record n of a log is the byte n. */
 class Leader {
   readonly clock = new ManualClock()
   readonly partitions = Array.from({ length: PARTITIONS }, newLed)
-  readonly handler = new FetchHandler({
-    clock: this.clock,
-    strategy: this.#strategy(),
-    budget: new ResponseMemoryBudget({ clock: this.clock, log: silentLog, maxBytes: 256 * 1024 * 1024 }),
-    servesFollowers: true,
-    sessionsMaxBytes: 2 ** 20,
-  })
+  readonly handler = new FetchHandler(
+    testContext({ environment: { clock: this.clock } }),
+    new ResponseMemoryBudget({ clock: this.clock, log: silentLog }, 256 * 1024 * 1024),
+    this.#strategy(),
+    2 ** 20,
+  )
   readonly sessions = this.handler.sessions
   /** Reads that wait for the disk. */
   readonly cold: (() => void)[] = []
@@ -95,14 +96,17 @@ class Leader {
     led.moves.wakeAll(isHighWatermarkOnly)
   }
 
-  #strategy(): FetchStrategy<Request, Stated, Connection> {
+  #strategy(): FetchStrategy<Request, Stated> {
     return {
-      createReadPosition: (position) => {
-        const led = this.partitions[position.partition]!
-        return { position, led, role: led.role, maxBytes: 10 }
+      fetcher: 'follower',
+      addPartitions: (request, added) => {
+        for (const position of request.partitions) {
+          const led = this.partitions[position.partition]!
+          added.add(position, { position, led, role: led.role, maxBytes: 10 }, led.role, [led.moves])
+        }
+        for (const { target } of added.takeChangedNotInRequest()) this.heard.push(target.partition)
       },
-      servingRole: ({ role }) => role,
-      waitListsFor: ({ led }) => [led.moves],
+      isCaughtUp: () => false,
       read: (stated, { maxBytes }) => {
         this.reads++
         if (!this.isCold) return this.#read(stated, maxBytes)
@@ -110,14 +114,15 @@ class Leader {
           this.#read(stated, maxBytes),
         )
       },
-      hasRecordsToRead: ({ position, led, role }) => role === led.role && position.offset < led.end,
-      confirm: ({ position }) => this.heard.push(position.partition),
-      sendHighWatermarks: (moved) => {
+      hasMore: ({ position, led, role }, { batchesBytes }) =>
+        batchesBytes === 0 && role === led.role && position.offset < led.end,
+      sendHighWatermarks: (_, moved) => {
         for (const { position, highWatermark } of moved)
           this.noted.push({ partition: position.position.partition, highWatermark })
       },
       canDelayHighWatermark: ({ position }) => position.partition > 0,
-      onResponse: () => {},
+      toResponse: (_, data) => toPartitionResponse(data),
+      positionAfter: () => null,
     }
   }
 

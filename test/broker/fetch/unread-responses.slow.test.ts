@@ -1,7 +1,9 @@
 // The response budget of a node with real sockets, in both protocols.
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import type { ResponseMemoryBudget } from '../../../src/broker/fetch/response-memory-budget.ts'
-import { UnsentResponses } from '../../../src/broker/fetch/slow-readers.ts'
+import {
+  type ResponseMemoryBudget,
+  UnsentResponses,
+} from '../../../src/broker/fetch/response-memory-budget.ts'
 import type { Client } from '../../../src/client/client.ts'
 import { createClient } from '../../../src/client/node.ts'
 import { fetchApi } from '../../../src/formats/kafka-wire/apis/fetch.ts'

@@ -1,9 +1,11 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
 import { ThresholdWaiters } from '../../../src/base/async/threshold-waiters.ts'
-import { FailoverMetadataDelay } from '../../../src/broker/following/failover-metadata-delay.ts'
+import type { ReplicaFetchers } from '../../../src/broker/following/replica-fetchers.ts'
+import { FailoverMetadataDelay } from '../../../src/broker/requests/cluster-metadata.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { clusterOf, withFencing } from '../../core/metadata/cluster-fixture.ts'
+import { testContext } from '../test-context.ts'
 
 const BEFORE = clusterOf([1, 2, 3])
 const AFTER = withFencing(BEFORE, 2, { fenced: true })
@@ -23,16 +25,19 @@ describe('metadata about a leader whose link broke 100 ms ago', () => {
     const startMs = clock.monotonicMs()
     const elapsedMs = (): number => clock.monotonicMs() - startMs
     const images = new ThresholdWaiters(clock)
-    const doubts = new FailoverMetadataDelay({
-      clock,
-      disconnectedLeaders: () => new Map(elapsedMs() < replacedAtMs ? [[2, startMs]] : []),
-      images: () => ({
-        newest: elapsedMs() < replacedAtMs ? BEFORE : AFTER,
-        applied: elapsedMs() < appliedAtMs ? BEFORE : AFTER,
-      }),
-      isStopped: () => false,
-      waitForNextImage: (timeoutMs) => images.waitUntilReached(elapsedMs() + 1, timeoutMs),
+    const context = testContext({
+      environment: { clock },
+      newestImage: () => (elapsedMs() < replacedAtMs ? BEFORE : AFTER),
+      image: () => (elapsedMs() < appliedAtMs ? BEFORE : AFTER),
     })
+    const fetchers = {
+      get connectionLostAtMsByLeader() {
+        return new Map(elapsedMs() < replacedAtMs ? [[2, startMs]] : [])
+      },
+    } as unknown as ReplicaFetchers
+    const doubts = new FailoverMetadataDelay(context, fetchers, (timeoutMs) =>
+      images.waitUntilReached(elapsedMs() + 1, timeoutMs),
+    )
     clock.advance(100)
     const answered = doubts.whenFailoversComplete((leaderId) => leaderId === askedLeader).then(elapsedMs)
     while (elapsedMs() < 3_000) {
@@ -45,14 +50,11 @@ describe('metadata about a leader whose link broke 100 ms ago', () => {
 
   it('is not delayed further once the broker stops', async () => {
     let waits = 0
-    const delay = new FailoverMetadataDelay({
-      clock: new ManualClock(),
-      disconnectedLeaders: () => new Map([[2, -100]]),
-      images: () => ({ newest: AFTER, applied: BEFORE }),
-      isStopped: () => waits > 0,
-      async waitForNextImage() {
-        if (++waits > 1) throw new Error('waited after the stop')
-      },
+    const context = testContext({ newestImage: () => AFTER, image: () => BEFORE })
+    const fetchers = { connectionLostAtMsByLeader: new Map([[2, -100]]) } as unknown as ReplicaFetchers
+    const delay = new FailoverMetadataDelay(context, fetchers, async () => {
+      context.tasks.cancel()
+      if (++waits > 1) throw new Error('waited after the stop')
     })
     await delay.whenFailoversComplete(() => true)
     expect(waits).toBe(1)

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { ErasureLookup } from '../../../src/broker/key-filter/erasure-lookup.ts'
+import { ErasureLookup } from '../../../src/broker/key-filter/unerased-log.ts'
 import { text } from '../../../src/index.ts'
 import { toArray } from '../../client/typed/stage.ts'
 import { start, valuesOf } from './erasure-stage.ts'

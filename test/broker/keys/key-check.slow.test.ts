@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { seededRandom } from '../../../src/base/random.ts'
-import { BatchRecompressor } from '../../../src/broker/requests/batch-recompressor.ts'
+import { BatchRecompressor } from '../../../src/broker/requests/batch-compression.ts'
 import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import { partitionForKey } from '../../../src/formats/record/key-partition.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'

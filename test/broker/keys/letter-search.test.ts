@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { LetterEraser } from '../../../src/broker/upkeep/letter-eraser.ts'
 import { type LetterSpec, letter, recordsOf, sendAll, valuesOf } from '../../client/dead-letters/letters.ts'
 import { OLD, Site, TIERED } from '../object-storage/restore/site.ts'
+import { testContext } from '../test-context.ts'
 
 const ERASURE = { topic: 'orders', partition: 0, key: new TextEncoder().encode('ada'), offset: 10 }
 
@@ -10,14 +11,17 @@ async function start(configs: Readonly<Record<string, string>> = {}) {
   const site = await Site.start({ url: OLD })
   await site.fill('orders', { 'key.index': 'true' })
   await site.done(site.admin.createTopic({ name: 'failed', partitions: 1, configs }))
-  const { environment, registry, peers } = site.virtual.cluster.nodes[0]!.server!.broker!
+  const { environment, context } = site.virtual.cluster.nodes[0]!.server!.broker!
   const time = { nowMs: 0, stepMs: 0 }
   const clock = Object.assign(Object.create(null), {
     monotonicMs: () => (time.nowMs += time.stepMs),
     afterPendingIo: (callback: () => void) => environment.clock.afterPendingIo(callback),
   })
-  const settings = { eraseMaxLagMs: 86_400_000 }
-  const eraser = new LetterEraser({ environment: { clock, log: environment.log }, settings, registry, peers })
+  const settings = { cleaner: { eraseMaxLagMs: 86_400_000 } }
+  const eraser = new LetterEraser(
+    testContext({ ...context, environment: { ...environment, clock }, settings }),
+    () => {},
+  )
   return {
     site,
     time,

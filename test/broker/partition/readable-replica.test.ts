@@ -1,8 +1,7 @@
 // Reads of consumers from a follower, in sessions and without: broker 1 follows broker 2 in epoch 3.
 import { describe, expect, it } from 'vitest'
-import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
 import { ConsumerFetch } from '../../../src/broker/fetch/consumer-fetch.ts'
-import type { FetchResult } from '../../../src/broker/fetch/fetch-handler.ts'
+import type { FetchResult } from '../../../src/broker/fetch/fetch-data.ts'
 import type { FollowerRole, LeaderBatches } from '../../../src/broker/partition/follower-role.ts'
 import type { FetchResponse } from '../../../src/core/replication/partition-follower.ts'
 import type { RequestOf } from '../../../src/formats/protocol/api.ts'
@@ -52,14 +51,8 @@ async function following(
   hosted?: HostedPartition,
 ): Promise<Following> {
   const found = hosted ?? (await hostedPartition(2, options))
-  const { environment, registry, partition, budget } = found
-  const flow = new ConsumerFetch({
-    tasks: found.tasks,
-    environment,
-    registry,
-    budget,
-    counters: new BrokerCounters(),
-  })
+  const { context, partition, budget } = found
+  const flow = new ConsumerFetch(context, budget)
   let sessions = 0
   return {
     ...found,

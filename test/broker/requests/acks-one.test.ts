@@ -1,8 +1,7 @@
 // When a leader responds to acks=1, while the test holds back its fsync.
 import { describe, expect, it } from 'vitest'
-import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
 import type { TopicLimits } from '../../../src/broker/partition/role-context.ts'
-import { ProduceHandler } from '../../../src/broker/requests/produce-flow.ts'
+import { ProduceHandler } from '../../../src/broker/requests/produce-handler.ts'
 import type { LogObserver } from '../../../src/io/storage/partition-log/log-context.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import { UNRESTRICTED } from '../../../src/security/acl/permissions.ts'
@@ -19,18 +18,13 @@ async function produceTwo(isr: readonly NodeId[], limits: Partial<TopicLimits>) 
   const gated = new GatedDisk()
   const observer: LogObserver = {}
   const hosted = await hostedPartition(1, { isr, disk: gated.disk, observer })
-  const { environment, registry, partition } = hosted
+  const { partition } = hosted
   Object.assign(observer, {
     onWritten: partition.written.bind(partition),
     onFlushed: partition.flushed.bind(partition),
   })
   await hosted.update({}, limits)
-  const handler = new ProduceHandler({
-    verifier: NO_TRANSACTIONS,
-    environment,
-    registry,
-    counters: new BrokerCounters(),
-  })
+  const handler = new ProduceHandler(hosted.context, { verifier: NO_TRANSACTIONS })
   const target = { topicId: TOPIC_ID, partition: 0, currentLeaderEpoch: 3, pipelined: false }
   const acknowledged: unknown[] = []
   gated.hold(SYNC)

@@ -7,7 +7,7 @@ import { silentLog } from '../../../src/base/log.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
 import type { TopicLimits } from '../../../src/broker/partition/role-context.ts'
-import { ProduceHandler } from '../../../src/broker/requests/produce-flow.ts'
+import { ProduceHandler } from '../../../src/broker/requests/produce-handler.ts'
 import { fromWireError } from '../../../src/formats/protocol/error-schema.ts'
 import { compressBatch } from '../../../src/formats/record/batch-compression.ts'
 import { compressionOf } from '../../../src/formats/record/batch-format.ts'
@@ -57,12 +57,10 @@ async function leading(configs: Partial<TopicLimits>) {
       },
     },
   } satisfies typeof hosted.environment
-  const handler = new ProduceHandler({
-    verifier: NO_TRANSACTIONS,
-    environment,
-    registry: hosted.registry,
-    counters,
-  })
+  const handler = new ProduceHandler(
+    { ...hosted.context, environment, counters },
+    { verifier: NO_TRANSACTIONS },
+  )
   /** Resolves with the base offset, or the code and message of the error. */
   const send = async (batches: Uint8Array): Promise<number | string> => {
     const target = { topicId: TOPIC_ID, partition: 0, currentLeaderEpoch: -1, pipelined: false, batches }

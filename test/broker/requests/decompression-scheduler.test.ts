@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
 import { concatBytes } from '../../../src/base/bytes.ts'
-import { DecompressionScheduler } from '../../../src/broker/requests/decompression-scheduler.ts'
+import { DecompressionScheduler } from '../../../src/broker/requests/batch-compression.ts'
 import { DECOMPRESSION_QUEUE_MAX, DECOMPRESSION_QUEUE_MAX_BYTES } from '../../../src/model/limits.ts'
 import { sampleBatch } from '../../formats/compression/samples.ts'
 import { batchOf, errorOf, record } from '../../formats/record/batches.ts'

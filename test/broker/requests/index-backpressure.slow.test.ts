@@ -1,11 +1,12 @@
 // KEY-11: producers that outrun a key index. Slow renames delay the files of the index, but not the log.
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
-import { IndexBackpressure } from '../../../src/broker/requests/index-backpressure.ts'
+import { IndexBackpressure } from '../../../src/broker/requests/produce-handler.ts'
 import { text } from '../../../src/index.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
 import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
+import { testContext } from '../test-context.ts'
 
 const RECORDS = 3_000
 
@@ -59,11 +60,13 @@ describe('IndexBackpressure', () => {
     const caughtUp = deferred<void>()
     const whenCaughtUp = vi.fn(() => caughtUp.promise)
     const clock = new ManualClock()
-    const backpressure = new IndexBackpressure({
-      environment: { clock, listenerCapacity: { memoryPool: { memory: { limitBytes: 400 } } } },
-      registry: { keyOf: (_: string, at: number) => at, find: (at: number) => ({ keyIndex: indexes[at] }) },
-      indexes: { whenCaughtUp },
-    } as never)
+    const backpressure = new IndexBackpressure(
+      testContext({
+        environment: { clock, listenerCapacity: { memoryPool: { memory: { limitBytes: 400 } } } },
+        registry: { keyOf: (_: string, at: number) => at, find: (at: number) => ({ keyIndex: indexes[at] }) },
+      }),
+      { whenCaughtUp } as never,
+    )
     const responses: Promise<unknown>[] = []
     const send = async (error: unknown = null) => {
       const appends = indexes.map((_, partition) => ({
@@ -72,7 +75,7 @@ describe('IndexBackpressure', () => {
         batches: new Uint8Array(100),
       }))
       responses.push(
-        backpressure.delay(Promise.resolve({ partitions: [{ error }] }), appends as never, 3_000),
+        backpressure.delay(Promise.resolve({ partitions: [{ error }] }) as never, appends as never, 3_000),
       )
       await new Promise(setImmediate)
     }

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import { ListOffsetsHandler } from '../../../src/broker/requests/list-offsets-flow.ts'
+import { ListOffsetsHandler } from '../../../src/broker/requests/list-offsets.ts'
 import type { RequestOf } from '../../../src/formats/protocol/api.ts'
 import { fromWireError } from '../../../src/formats/protocol/error-schema.ts'
 import type { listOffsets } from '../../../src/formats/protocol/list-offsets.ts'
@@ -16,7 +16,7 @@ const timeOf = (offset: Offset): Spec => ({ type: 'timestamp', timestampMs: 1_00
 /** Broker 1 has just been elected. */
 async function newLeader() {
   const hosted = await hostedPartition(1)
-  const flow = new ListOffsetsHandler(hosted)
+  const flow = new ListOffsetsHandler(hosted.context)
   return {
     ...hosted,
     find: async (spec: Spec, currentLeaderEpoch = -1): Promise<Offset | null | string> => {
@@ -92,7 +92,7 @@ describe('a lookup by time while offset 5 is committed', () => {
       await log.deleteRecordsBefore(deleteBefore)
       return log.offsetForTimestamp(search)
     })
-    return new ListOffsetsHandler(leader)
+    return new ListOffsetsHandler(leader.context)
   }
 
   it.each([timeOf(1), { type: 'max-timestamp' } as const])(

@@ -1,8 +1,7 @@
 // Batches of clients at one partition, of a leader epoch that the broker has or has not heard of.
 import { describe, expect, it, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
-import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
-import { ProduceHandler } from '../../../src/broker/requests/produce-flow.ts'
+import { ProduceHandler } from '../../../src/broker/requests/produce-handler.ts'
 import { fromWireError } from '../../../src/formats/protocol/error-schema.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
@@ -19,13 +18,8 @@ async function serving(
   { isr = [1], acks = 1 }: { isr?: readonly NodeId[]; acks?: 1 | -1 } = {},
 ) {
   const hosted = await hostedPartition(leader, { isr })
-  const { environment, registry, clock } = hosted
-  const flow = new ProduceHandler({
-    verifier: NO_TRANSACTIONS,
-    environment,
-    registry,
-    counters: new BrokerCounters(),
-  })
+  const { clock } = hosted
+  const flow = new ProduceHandler(hosted.context, { verifier: NO_TRANSACTIONS })
   const send = (batch: string | BatchSpec | Uint8Array, currentLeaderEpoch: number, timeoutMs = 10_000) => {
     const payload =
       batch instanceof Uint8Array ? batch : batchOf(typeof batch === 'string' ? { text: batch } : batch)

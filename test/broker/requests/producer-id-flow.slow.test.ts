@@ -1,18 +1,20 @@
 import { describe, expect, it, vi } from 'vitest'
-import { ProducerIdAllocator } from '../../../src/broker/requests/producer-id-flow.ts'
+import { ProducerIdAllocator } from '../../../src/broker/requests/producer-ids.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
+import { testContext } from '../test-context.ts'
 
 const settings = { controllerRequestTimeoutMs: 100, producerIdExpirationMs: 5_000 }
 const BLOCK = 1_048_576
 
 describe('producer ids', () => {
   it('before the registration -> a retriable error', async () => {
-    const flow = new ProducerIdAllocator({
-      lifecycle: { brokerEpoch: null },
-      controllerChannel: { request: vi.fn() },
-      settings,
-      blockBase: () => 0,
-    })
+    const flow = new ProducerIdAllocator(
+      testContext({
+        brokerEpoch: () => null,
+        controllerChannel: { request: vi.fn() },
+        settings,
+      }),
+    )
     await expect(flow.handle()).rejects.toMatchObject({ code: 'BROKER_FENCED', retriable: true })
   })
 
@@ -21,12 +23,13 @@ describe('producer ids', () => {
       .fn()
       .mockRejectedValueOnce(new VltavaError('REQUEST_TIMED_OUT'))
       .mockResolvedValue({ block: 40 })
-    const flow = new ProducerIdAllocator({
-      lifecycle: { brokerEpoch: 3 },
-      controllerChannel: { request },
-      settings,
-      blockBase: () => 0,
-    })
+    const flow = new ProducerIdAllocator(
+      testContext({
+        brokerEpoch: () => 3,
+        controllerChannel: { request },
+        settings,
+      }),
+    )
     expect(await flow.handle()).toEqual({ producerId: 3 * BLOCK, expirationMs: 5_000 })
     for (let i = 2; i < BLOCK; i++) await flow.handle()
     expect((await flow.handle()).producerId).toBe(4 * BLOCK - 1)

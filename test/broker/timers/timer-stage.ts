@@ -1,7 +1,7 @@
 // A virtual cluster with the timer topic, driven through the brokers' own services.
 import { expect, onTestFinished } from 'vitest'
 import type { BrokerNode } from '../../../src/broker/broker-node.ts'
-import type { ProduceOptions } from '../../../src/broker/requests/transactional-append.ts'
+import type { ProduceOptions } from '../../../src/broker/requests/produce-handler.ts'
 import type { Client } from '../../../src/client/client.ts'
 import type { AssignedBatchHeaderFields } from '../../../src/formats/record/batch-builder.ts'
 import { isControl, isTransactional, producerIdOf } from '../../../src/formats/record/batch-format.ts'

@@ -1,7 +1,7 @@
 // The transactional id "billing" of a virtual cluster, driven request by request through the brokers' own services.
 import { expect, onTestFinished } from 'vitest'
 import type { BrokerNode } from '../../../src/broker/broker-node.ts'
-import type { ProduceOptions } from '../../../src/broker/requests/transactional-append.ts'
+import type { ProduceOptions } from '../../../src/broker/requests/produce-handler.ts'
 import { BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
 import { forEachBatch, visitRecords } from '../../../src/formats/record/batch-reader.ts'
 import { readMarker } from '../../../src/formats/record/transaction-marker.ts'

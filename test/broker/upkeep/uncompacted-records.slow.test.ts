@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { mayHaveReplacedRecords } from '../../../src/broker/upkeep/uncompacted-records.ts'
+import { mayHaveReplacedRecords } from '../../../src/broker/upkeep/compaction-peers.ts'
 import { text } from '../../../src/index.ts'
 import type { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
 import { startCluster } from '../../../src/testing/index.ts'

@@ -1,7 +1,6 @@
 // Groups as an operator sees them: Admin.groups on virtual time.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { LagMeter } from '../../../src/broker/requests/lag-meter.ts'
-import { RecordTimestampCache } from '../../../src/broker/requests/record-times.ts'
+import { LagMeter, RecordTimestampCache } from '../../../src/broker/requests/lag-meter.ts'
 import type { GroupDescription } from '../../../src/client/admin/group-description.ts'
 import type { ResetGroupOptions } from '../../../src/client/admin/group-reset.ts'
 import type { Client } from '../../../src/client/client.ts'

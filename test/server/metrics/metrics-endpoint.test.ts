@@ -1,6 +1,6 @@
 import prometheus from 'prom-client'
 import { afterEach, describe, expect, it } from 'vitest'
-import { ProduceHandler } from '../../../src/broker/requests/produce-flow.ts'
+import { ProduceHandler } from '../../../src/broker/requests/produce-handler.ts'
 import { createClient } from '../../../src/client/node.ts'
 import { UNRESTRICTED } from '../../../src/security/acl/permissions.ts'
 import { METRIC_DEFINITIONS, MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
@@ -87,14 +87,9 @@ describe('GET /metrics', () => {
     const client = createClient({ bootstrap: server.url })
     try {
       await client.admin.createTopic({ name: 'small' })
-      const { registry, counters } = server.broker!
+      const { registry } = server.broker!
       const [hosted] = registry.hostedPartitions
-      const flow = new ProduceHandler({
-        verifier: NO_TRANSACTIONS,
-        environment: nodes.environment,
-        registry,
-        counters,
-      })
+      const flow = new ProduceHandler(server.broker!.context, { verifier: NO_TRANSACTIONS })
       const garbage = new Uint8Array(100)
       const { topicId, partition } = hosted!
       const target = {

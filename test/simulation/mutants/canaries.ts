@@ -48,7 +48,7 @@ export const CANARIES: readonly Mutant[] = [
     name: 'a real file is read without a wait for the result',
     item: 'SIM-5',
     edit: {
-      file: 'src/broker/requests/produce-flow.ts',
+      file: 'src/broker/requests/produce-handler.ts',
       text: 'let length = 0\n',
       replacement: `process.getBuiltinModule('node:fs/promises').readFile('/dev/null').catch(() => {})
     let length = 0
@@ -73,7 +73,7 @@ export const CANARIES: readonly Mutant[] = [
     name: 'something happens when a buffer is collected',
     item: 'SIM-5',
     edit: {
-      file: 'src/broker/requests/produce-flow.ts',
+      file: 'src/broker/requests/produce-handler.ts',
       text: 'let length = 0\n',
       replacement: `new FinalizationRegistry<string>(() => {}).register(payload, 'collected')
     let length = 0

@@ -79,7 +79,7 @@ export const GRAY_MUTANTS: readonly Mutant[] = [
     name: 'a cut-off broker never sends clients elsewhere for metadata',
     item: 'SINGLE-CONNECTION',
     edit: {
-      file: 'src/broker/requests/stale-metadata-gate.ts',
+      file: 'src/broker/requests/cluster-metadata.ts',
       text: 'if (!turn.refuses) return',
       replacement: 'if (turn.endMs > 0) return',
     },
@@ -116,7 +116,7 @@ export const HALF_BROKEN_MUTANTS: readonly Mutant[] = [
     name: 'a stalled broker keeps its clients waiting',
     item: 'PROGRESS',
     edit: {
-      file: 'src/broker/cluster/stalled-clients.ts',
+      file: 'src/broker/requests/cluster-metadata.ts',
       text: 'this.#dutiesMin < before)',
       replacement: 'this.#dutiesMin > before)',
     },

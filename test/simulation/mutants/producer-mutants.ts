@@ -35,7 +35,7 @@ export const PRODUCER_MUTANTS: readonly Mutant[] = [
     name: 'a duplicate is answered with offset 0',
     item: 'TXN-04',
     edit: {
-      file: 'src/broker/requests/produce-flow.ts',
+      file: 'src/broker/requests/produce-handler.ts',
       text: 'baseOffset: appended.baseOffset,',
       replacement: 'baseOffset: appended.isDuplicate ? 0 : appended.baseOffset,',
     },

@@ -7,7 +7,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     name: "a replica answers as soon as it holds a token's record, before it knows that to be committed",
     item: 'OWN-WRITES',
     edit: {
-      file: 'src/broker/fetch/read-readiness.ts',
+      file: 'src/broker/fetch/point-read.ts',
       text: 'checkTokenPosition(position, state))',
       replacement: `checkTokenPosition(position, { ...state, highWatermark: logEndOffset }))
   if (after.length > 0 && tokenCheckResults.every((result) => result === 'met'))

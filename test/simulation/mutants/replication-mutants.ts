@@ -9,7 +9,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     name: 'acks=all is answered when the leader has written',
     item: 'CHK-4',
     edit: {
-      file: 'src/broker/requests/produce-flow.ts',
+      file: 'src/broker/requests/produce-handler.ts',
       text: 'if (this.#operation.acks !== -1) this.settle(null)',
       replacement: 'this.settle(null)',
     },

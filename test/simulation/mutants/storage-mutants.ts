@@ -110,7 +110,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'a buffer is used again before its write has returned',
     item: 'STO-19',
     edit: {
-      file: 'src/broker/requests/produce-flow.ts',
+      file: 'src/broker/requests/produce-handler.ts',
       text: 'const appended = role.appendValidated(batches, this.acks, target.pipelined, transaction?.version)',
       replacement: `const appended = role.appendValidated(batches, this.acks, target.pipelined, transaction?.version)
       queueMicrotask(() => batches.fill(0))`,

@@ -10,7 +10,7 @@ export const WINDOW_MUTANTS: readonly Mutant[] = [
       file: 'src/broker/fetch/follower-fetch.ts',
       text: 'const fetchOffset = offsetAfter(batches)',
       replacement:
-        'const fetchOffset = offsetAfter(batches); role!.followerFlushed({ ...position, leaderEpoch: role!.leaderEpoch, flushedOffset: fetchOffset, logEndOffset: fetchOffset, nowMs: this.#options.environment.clock.monotonicMs() })',
+        'const fetchOffset = offsetAfter(batches); role!.followerFlushed({ ...position, leaderEpoch: role!.leaderEpoch, flushedOffset: fetchOffset, logEndOffset: fetchOffset, nowMs: this.#context.environment.clock.monotonicMs() })',
     },
     killer: { kind: 'simulation', expected: /INV-|CHK-/ },
   },

@@ -38,7 +38,7 @@ import {
 import { mayBeFailureTopicOf } from '../../../model/queues/dead-letter-format.ts'
 import { checkTopicName, isCoordinatorTopic, TIMERS_TOPIC } from '../../../model/topic-name.ts'
 import type { Permissions } from '../../../security/acl/permissions.ts'
-import { requireFinalized } from '../../cluster/require-finalized.ts'
+import { requireFinalized } from '../../feature/broker-feature.ts'
 import { gapWarnings } from './backup-gaps.ts'
 import type { TopicRestore } from './backup-reads.ts'
 import { checkErasures } from './erasure-checks.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
-import { describeCluster } from '../../../../src/broker/requests/describe-cluster.ts'
+import { describeCluster } from '../../../../src/broker/requests/cluster-metadata.ts'
 import { topicConfigEntries } from '../../../../src/broker/requests/describe-configs.ts'
 import { type ClusterImage, topicNamed } from '../../../../src/core/metadata/cluster-image.ts'
 import {

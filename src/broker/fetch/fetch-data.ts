@@ -1,10 +1,55 @@
-// The result of reading one partition for a fetch, and its conversion to the response.
+// What the steps of a fetch pass to each other: the request in the form that both protocols and both kinds of fetchers share, the result of
+// reading one partition, and the response.
+
 import { totalBytes } from '../../base/bytes.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import type { replicaFetch } from '../../formats/protocol/replica-fetch.ts'
 import { batchSizeOf, isControl, recordsCountOf } from '../../formats/record/batch-format.ts'
-import type { Offset } from '../../model/ids.ts'
+import type { SendPush } from '../../io/net/router.ts'
+import type { Offset, TopicPartition } from '../../model/ids.ts'
 import type { ReadResult, ReplicaBounds } from '../partition/replica-read.ts'
+
+export interface FetchRequest {
+  readonly maxWaitMs: number
+  readonly minBytes: number
+  readonly maxBytes: number
+  readonly partitions: readonly TopicPartition[]
+  readonly session: { readonly id: number; readonly epoch: number } | null
+  readonly forgotten: readonly TopicPartition[]
+  /** Set for a consumer that wants only the records with these keys. */
+  readonly keys?: readonly Uint8Array[] | undefined
+  /**
+   * Whether a fetch session may hold back a new high watermark briefly, so that the next response carries it and no notification is needed.
+   * The strategy's `canDelayHighWatermark` must also agree for the partition. Default false.
+   */
+  readonly allowsLateHighWatermarks?: boolean
+  /** Whether a session reports every listed partition in this response, even once `maxBytes` is reached. Default false. */
+  readonly reportsAllPartitions?: boolean
+  /** Whether a session reports a new log start offset of an otherwise idle partition. Default false. */
+  readonly reportsLogStartMoves?: boolean
+  /** The bytes that the broker may push, as further responses, until the next request. Default 0, which allows no pushes. */
+  readonly windowBytes?: number | undefined
+  /** With a window: how many earlier fetches of the session still await their response. The broker measures the round trip by it. */
+  readonly fetchesInFlight?: number | undefined
+  /** For how long a follower held the request back while the last window stood. */
+  readonly heldMs?: number | undefined
+}
+
+export interface FetchResult {
+  readonly body: {
+    readonly sessionId: number | null
+    readonly about: readonly TopicPartition[]
+    readonly partitions: readonly PartitionResponse[]
+    readonly windowStands?: boolean
+  }
+  readonly payload: readonly Uint8Array[]
+  /** The record batches and log offsets of each partition in `body`. */
+  readonly data: readonly PartitionData[]
+  /** The bytes that were searched for this response. They are not sent, but the quota counts them if they exceed the payload. */
+  readonly scannedBytes?: number
+  /** Sends the pushes of this request. It is called once the first response is sent, and the pushes end when it resolves. */
+  readonly push?: (send: SendPush<FetchResult>) => Promise<void>
+}
 
 /** One partition of a native fetch response. The schema for consumers omits `compactedBelow`. */
 export type PartitionResponse = ResponseOf<typeof replicaFetch>['partitions'][number]

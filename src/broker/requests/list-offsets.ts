@@ -11,8 +11,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { type LeaderEpoch, type Offset, partitionKey } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import { toPartitionError } from '../common/partition-error.ts'
-import { ErasureLookup } from '../key-filter/erasure-lookup.ts'
-import { unerased } from '../key-filter/unerased-log.ts'
+import { ErasureLookup, unerased } from '../key-filter/unerased-log.ts'
 import { toConsumerError } from '../object-storage/reads/read-errors.ts'
 import {
   estimatedEnd,
@@ -25,7 +24,7 @@ import {
   walkRecords,
 } from '../partition/hidden-offsets.ts'
 import { type LeaderRole, recoveredEndOffset } from '../partition/leader-role.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { HostingContext, PartitionRegistry } from '../partition/partition-registry.ts'
 import {
   blockingTransaction,
   type ConsumerBound,
@@ -75,9 +74,9 @@ export class ListOffsetsHandler {
   readonly #scans = new ScanQueue()
   readonly #erasures = new ErasureLookup()
 
-  constructor(options: { readonly registry: PartitionRegistry; readonly clock: Clock }) {
-    this.#clock = options.clock
-    this.#registry = options.registry
+  constructor({ environment, registry }: HostingContext) {
+    this.#clock = environment.clock
+    this.#registry = registry
   }
 
   async handle(request: Request): Promise<Response> {
@@ -122,8 +121,7 @@ export class ListOffsetsHandler {
 
   #searched({ topicId, partition: index }: TargetPartition, role: LeaderRole): SearchedLog {
     const partition = this.#registry.require(partitionKey(topicId, index))
-    const { cpu } = role.log.files.segments.context
-    return { role, readable: unerased({ replica: role, partition, cpu, lookup: this.#erasures }) }
+    return { role, readable: unerased(role, partition, this.#erasures) }
   }
 
   /**

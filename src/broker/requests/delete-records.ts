@@ -2,16 +2,16 @@
 // partition commits the new log start offset to the metadata. It then deletes the records from its own log, and waits for the followers in
 // the ISR to do the same. A marker is the batch that ends a transaction in a partition.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { Clock } from '../../base/clock.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { deleteRecords } from '../../formats/protocol/delete-records.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import type { ParkedFetches, PendingDeletion } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { HostingContext, PartitionRegistry } from '../partition/partition-registry.ts'
 import { describeBounds } from '../partition/replica-read.ts'
 
 type Request = RequestOf<typeof deleteRecords>
@@ -25,9 +25,8 @@ type PartitionResponse = Response['partitions'][number]
  */
 const MARKER_WAIT_MAX_MS = 2_000
 
-export interface DeleteRecordsOptions {
-  readonly environment: BrokerEnvironment
-  readonly registry: PartitionRegistry
+/** What the broker's features add to a deletion. */
+interface DeletionFeatures {
   /** Commits the log start offset of a tiered partition to the metadata. Returns null for a log that is only local. */
   readonly commitLogStart?: (partition: Partition, offset: Offset) => Promise<void> | null
   /** For a partition with a key index: waits until the erasures below the offset need their markers no more, or throws. */
@@ -36,20 +35,18 @@ export interface DeleteRecordsOptions {
 
 /** Deletes the records below an offset, and responds once all ISR members have durably deleted them. */
 export class DeleteRecordsHandler {
-  readonly #environment: BrokerEnvironment
+  readonly #clock: Clock
   readonly #registry: PartitionRegistry
-  readonly #commitLogStart: DeleteRecordsOptions['commitLogStart']
-  readonly #beforeDeletion: DeleteRecordsOptions['beforeDeletion']
+  readonly #features: DeletionFeatures
 
-  constructor(options: DeleteRecordsOptions) {
-    this.#commitLogStart = options.commitLogStart
-    this.#beforeDeletion = options.beforeDeletion
-    this.#environment = options.environment
-    this.#registry = options.registry
+  constructor({ environment, registry }: HostingContext, features: DeletionFeatures = {}) {
+    this.#clock = environment.clock
+    this.#registry = registry
+    this.#features = features
   }
 
   async handle(request: Request): Promise<Response> {
-    const deadlineMs = this.#environment.clock.monotonicMs() + request.timeoutMs
+    const deadlineMs = this.#clock.monotonicMs() + request.timeoutMs
     const deletions = request.partitions.map((partition) => this.#delete(partition, deadlineMs))
     return { partitions: await Promise.all(deletions) }
   }
@@ -78,10 +75,10 @@ export class DeleteRecordsHandler {
       if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER', undefined, { definite: true })
       const offset = deletionOffset(role, request.beforeOffset)
       if (partition.keyIndex !== null) {
-        await this.#beforeDeletion?.(partition, offset, deadlineMs - this.#environment.clock.monotonicMs())
+        await this.#features.beforeDeletion?.(partition, offset, deadlineMs - this.#clock.monotonicMs())
         if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER', undefined, { definite: true })
       }
-      const commit = this.#commitLogStart?.(partition, offset) ?? null
+      const commit = this.#features.commitLogStart?.(partition, offset) ?? null
       if (commit !== null) await this.#whenCommitted(commit, deadlineMs)
       // There must be no await between the leader check and this call.
       if (!role.hasEnded) await log.deleteRecordsBefore(offset)
@@ -111,7 +108,7 @@ export class DeleteRecordsHandler {
     )
       return null
     if (beforeOffset === null || beforeOffset > remoteRange.endOffset) return null
-    return this.#commitLogStart?.(partition, beforeOffset) ?? null
+    return this.#features.commitLogStart?.(partition, beforeOffset) ?? null
   }
 
   async #waitForMarkers(
@@ -121,7 +118,7 @@ export class DeleteRecordsHandler {
     deadlineMs: number,
   ): Promise<void> {
     if (beforeOffset === null || beforeOffset > role.highWatermark) return
-    const { clock } = this.#environment
+    const clock = this.#clock
     const untilMs = Math.min(deadlineMs, clock.monotonicMs() + MARKER_WAIT_MAX_MS)
     const sleeper = new InterruptibleSleep(clock)
     while (!role.hasEnded && role.deletableBelow < beforeOffset && clock.monotonicMs() < untilMs) {
@@ -132,7 +129,7 @@ export class DeleteRecordsHandler {
   }
 
   #whenCommitted(commit: Promise<void>, deadlineMs: number): Promise<void> {
-    const { clock } = this.#environment
+    const clock = this.#clock
     return new Promise((resolve, reject) => {
       const timer = clock.setTimer(Math.max(0, deadlineMs - clock.monotonicMs()), () => {
         const detail =
@@ -144,7 +141,7 @@ export class DeleteRecordsHandler {
   }
 
   #whenDeleted(role: LeaderRole, offset: Offset, deadlineMs: number): Promise<void> {
-    const { clock } = this.#environment
+    const clock = this.#clock
     return new Promise((resolve, reject) => {
       const deletion: PendingDeletion = {
         offset,

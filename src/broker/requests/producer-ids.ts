@@ -5,35 +5,22 @@ import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { allocateProducerIds, type initProducerId } from '../../formats/protocol/produce.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { PRODUCER_IDS_PER_BLOCK } from '../../model/limits.ts'
-import type { BrokerLifecycle } from '../cluster/broker-lifecycle.ts'
-import type { ControllerChannel } from '../cluster/controller-channel.ts'
-import type { BrokerSettings } from '../common/broker-environment.ts'
-
-export interface ProducerIdAllocatorOptions {
-  readonly lifecycle: Pick<BrokerLifecycle, 'brokerEpoch'>
-  readonly controllerChannel: Pick<ControllerChannel, 'request'>
-  readonly settings: Pick<BrokerSettings, 'controllerRequestTimeoutMs' | 'producerIdExpirationMs'>
-  /**
-   * The metadata's `producerIdBase`, which is added to each block's number. A restore raises it above every block of this cluster and of
-   * the original, so that no id repeats.
-   */
-  readonly blockBase: () => number
-}
+import type { BrokerContext } from '../cluster/broker-context.ts'
 
 export class ProducerIdAllocator {
-  readonly #options: ProducerIdAllocatorOptions
+  readonly #context: BrokerContext
   #currentBlockNumber: number | null = null
   #usedIdCountInBlock = 0
   /** The request in flight for the next block of producer ids; concurrent callers share it. */
   #blockAllocation: Promise<void> | null = null
 
-  constructor(options: ProducerIdAllocatorOptions) {
-    this.#options = options
+  constructor(context: BrokerContext) {
+    this.#context = context
   }
 
   async handle(): Promise<ResponseOf<typeof initProducerId>> {
-    const { lifecycle, settings, blockBase } = this.#options
-    this.#currentBlockNumber ??= lifecycle.brokerEpoch
+    const { brokerEpoch, settings, newestImage } = this.#context
+    this.#currentBlockNumber ??= brokerEpoch()
     if (this.#currentBlockNumber === null) throw new VltavaError('BROKER_FENCED')
     while (this.#usedIdCountInBlock === PRODUCER_IDS_PER_BLOCK) {
       this.#blockAllocation ??= this.#requestNextBlock().finally(() => {
@@ -41,13 +28,14 @@ export class ProducerIdAllocator {
       })
       await this.#blockAllocation
     }
-    const block = blockBase() + this.#currentBlockNumber
+    // A restore raises `producerIdBase` above every block of this cluster and of the original, so that no id repeats.
+    const block = newestImage().producerIdBase + this.#currentBlockNumber
     const producerId = block * PRODUCER_IDS_PER_BLOCK + this.#usedIdCountInBlock++
     return { producerId, expirationMs: settings.producerIdExpirationMs }
   }
 
   async #requestNextBlock(): Promise<void> {
-    const { controllerChannel, settings } = this.#options
+    const { controllerChannel, settings } = this.#context
     const { block: currentBlockNumber } = await controllerChannel.request(
       allocateProducerIds,
       {},

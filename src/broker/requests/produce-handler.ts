@@ -1,22 +1,47 @@
-// Handles produce requests: it appends each partition's batches, and responds once they are as durable as `acks` requires.
+// Handles produce requests: it appends each partition's batches, and responds once they are as durable as `acks` requires. With acks=all, a
+// batch takes this way, from native-handlers.ts or Kafka's listener:
 //
-// Before its append, a partition may have to wait for its log to be created, for the metadata of the client's leader epoch, for the
-// verification of its transaction, and for a turn to decompress. The methods from `#appendOnceHosted` to `#append` are those steps.
-// Usually none of them waits, and the whole request is appended synchronously. An AppendedPartition then waits for the write, or with
-// acks=all for the commit. The response is sent when every partition has a result.
-
+// 1. This file finds the partition (partition/partition-registry.ts) and its leader (partition/partition.ts). Before its append, a
+//    partition may have to wait for its log to be created, for the metadata of the client's leader epoch, for the verification of its
+//    transaction, and for a turn to decompress (batch-compression.ts). The methods from `#appendOnceHosted` to `#append` are those steps.
+//    Usually none of them waits, and the whole request is appended synchronously.
+// 2. partition/leader-role.ts validates the batch, and appends it to the log. An `AppendedPartition` then waits for the commit
+//    (partition/delayed-requests.ts).
+// 3. The log reports its write to partition/partition.ts, which wakes the followers' fetches. fetch/fetch-handler.ts and
+//    fetch/follower-fetch.ts send them the batch.
+// 4. On each follower, following/replica-fetcher.ts gives the response to partition/follower-role.ts, which appends it. The fetcher then
+//    reports the fsync.
+// 5. fetch/follower-fetch.ts passes that report to partition/leader-role.ts. Its core moves the high watermark, and its `apply` settles the
+//    `AppendedPartition`. The response is sent when every partition has a result.
 import { deferred } from '../../base/async/deferred.ts'
-import { concatBytes } from '../../base/bytes.ts'
+import { concatBytes, equalNullableBytes } from '../../base/bytes.ts'
 import type { Timer } from '../../base/clock.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { produce } from '../../formats/protocol/produce.ts'
+import { decompressRecords } from '../../formats/record/batch-compression.ts'
+import {
+  baseOffsetOf,
+  batchSizeOf,
+  HEADER_BYTES,
+  isTransactional,
+  MAGIC,
+  magicOf,
+  producerEpochOf,
+  producerIdOf,
+} from '../../formats/record/batch-format.ts'
+import { isEmptyBatch } from '../../formats/record/empty-batch.ts'
+import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import { type RecordError, refusedRecordsOf } from '../../formats/record/record-rules.ts'
+import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
+import type { KeyIndexes } from '../../io/storage/keys/key-indexes.ts'
 import type { LeaderAppendResult } from '../../io/storage/partition-log/partition-log.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
 import { RECORD_ERRORS_MAX } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
+import type { TransactionVersion } from '../../model/transactions/transaction.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import {
   authorizeEntriesByTopic,
@@ -25,27 +50,21 @@ import {
   throwIfDenied,
 } from '../../security/acl/native-policy.ts'
 import type { Permissions } from '../../security/acl/permissions.ts'
-import type { BrokerCounters, TopicCounters } from '../common/broker-counters.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { TopicCounters } from '../common/broker-counters.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import { type PendingAck, type WriteListener, WriteWatcher } from '../partition/delayed-requests.ts'
 import { enforcedKeyPartition, type LeaderRole } from '../partition/leader-role.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { HostingContext } from '../partition/partition-registry.ts'
+import type { Replica } from '../partition/replica-read.ts'
 import type { ConverterName } from '../partition/role-context.ts'
-import type { TransactionVerification } from '../partition/verification-guards.ts'
-import type { BatchConverter, ConverterAppend } from './batch-converter.ts'
-import { BatchRecompressor, type Recompression, recompressionFor } from './batch-recompressor.ts'
-import { DecompressionScheduler } from './decompression-scheduler.ts'
-import type { IndexBackpressure } from './index-backpressure.ts'
-import { requireSameRecords } from './reused-sequence.ts'
+import type { TransactionVerification, VerificationGuard } from '../partition/verification-guards.ts'
 import {
-  guardAppend,
-  isTransactionalAppend,
-  type ProduceOptions,
-  requireStillGuarded,
-  type TransactionalAppend,
-} from './transactional-append.ts'
+  BatchRecompressor,
+  DecompressionScheduler,
+  type Recompression,
+  recompressionFor,
+} from './batch-compression.ts'
 
 type Request = RequestOf<typeof produce>
 /** Only Kafka's protocol has a field for `recordErrors`. */
@@ -76,22 +95,29 @@ export interface PartitionAppend extends Omit<Request['partitions'][number], 'ba
   readonly mayReuseSequences?: boolean
 }
 
-export interface ProduceHandlerOptions {
-  readonly environment: BrokerEnvironment
-  readonly registry: PartitionRegistry
-  readonly counters: BrokerCounters
+export interface ProduceOptions {
+  readonly permissions: Permissions
+  /** `permissions` cannot name the sender, because all unrestricted callers share one instance. */
+  readonly principal: string
+  readonly acks: -1 | 0 | 1
+  readonly timeoutMs: number
+  /** The caller has checked that the client may write to this id. */
+  readonly transactionalId?: string | null
+  /** Default 2. */
+  readonly transactionVersion?: TransactionVersion
+}
+
+/** What the broker's features add to an append. */
+interface ProduceFeatures {
   readonly verifier: TransactionVerification
-  /**
-   * A converter lets a feature check, rewrite and append the batches of one of its topics. A topic whose limits name a converter takes no
-   * records unless that converter is here.
-   */
+  /** A topic whose limits name a converter takes no records unless that converter is here. */
   readonly converters?: Readonly<Record<ConverterName, BatchConverter>>
   /** Delays responses while a topic's key index is behind its log. If it is absent, producers never wait for an index. */
   readonly backpressure?: IndexBackpressure
 }
 
 /** What all produce requests of a broker share. */
-interface ProduceContext extends ProduceHandlerOptions {
+interface ProduceContext extends HostingContext, ProduceFeatures {
   readonly scheduler: DecompressionScheduler
   readonly recompressor: BatchRecompressor
 }
@@ -100,10 +126,10 @@ interface ProduceContext extends ProduceHandlerOptions {
 export class ProduceHandler {
   readonly #context: ProduceContext
 
-  constructor(options: ProduceHandlerOptions) {
-    const { environment } = options
+  constructor(context: HostingContext, features: ProduceFeatures) {
+    const { environment } = context
     const scheduler = new DecompressionScheduler(environment.clock)
-    this.#context = { ...options, scheduler, recompressor: new BatchRecompressor(environment) }
+    this.#context = { ...context, ...features, scheduler, recompressor: new BatchRecompressor(environment) }
   }
 
   handle(
@@ -142,10 +168,19 @@ export class ProduceHandler {
   }
 }
 
+interface HostedAppend {
+  readonly target: PartitionAppend
+  /** The position in the request. */
+  readonly index: number
+  readonly partition: Partition
+  readonly counters: TopicCounters
+  readonly transaction: TransactionalAppend | null
+}
+
 /** One produce request. Its partitions share one promise, one timer for the deadline, and a count of missing results. */
 class ProduceOperation {
   readonly acks: Request['acks']
-  readonly #options: ProduceContext
+  readonly #context: ProduceContext
   readonly #request: ProduceOptions
   readonly #timeoutMs: number
   /** The timeout runs from the arrival of the request, so it includes the wait for the leader epoch. */
@@ -160,13 +195,13 @@ class ProduceOperation {
   #lastWriteNotified: Promise<void> | null = null
   #deadlineTimer: Timer | null = null
 
-  constructor(options: ProduceContext, request: ProduceOptions) {
+  constructor(context: ProduceContext, request: ProduceOptions) {
     const { acks, timeoutMs } = request
     this.#request = request
     this.acks = acks
-    this.#options = options
+    this.#context = context
     this.#timeoutMs = timeoutMs
-    this.#deadlineMs = options.environment.clock.monotonicMs() + timeoutMs
+    this.#deadlineMs = context.environment.clock.monotonicMs() + timeoutMs
   }
 
   /** Appends in one synchronous loop, so that the partitions can share a write. */
@@ -175,48 +210,13 @@ class ProduceOperation {
     this.#appends = appends
     this.#responses = new Array(appends.length)
     this.#pendingCount = appends.length
-    this.#options.environment.listenerCapacity?.memoryPool?.hold(this.#objectsBytes)
+    this.#context.environment.listenerCapacity?.memoryPool?.hold(this.#objectsBytes)
     for (let index = 0; index < appends.length; index++) this.#appendOnceHosted(appends[index]!, index)
     return this.#result.promise
   }
 
-  /** Records the result of one partition. Each partition calls either this or `fail`, exactly once. */
-  complete(index: number, response: PartitionResponse): void {
-    this.#responses[index] = response
-    if (--this.#pendingCount > 0) return
-    this.#deadlineTimer?.cancel()
-    this.#options.environment.listenerCapacity?.memoryPool?.free(this.#objectsBytes)
-    this.#result.resolve({ partitions: this.#responses })
-    this.#handOverMessage()
-  }
-
-  /** Tells the pool of receive buffers that only the batches of the request's message are still needed, until they are written. */
-  #handOverMessage(): void {
-    let batchesBytes = 0
-    for (const { batches } of this.#appends) batchesBytes += batches.length
-    this.#options.environment.listenerCapacity?.receiveBuffers?.handOver(
-      this.#appends[0]!.batches,
-      batchesBytes,
-    )
-  }
-
-  fail(index: number, thrown: unknown): void {
-    try {
-      const recordErrors = refusedRecordsOf(thrown)?.errors.slice(0, this.#recordErrorsLeft) ?? []
-      this.#recordErrorsLeft -= recordErrors.length
-      this.complete(index, { ...failedResponse(thrown), recordErrors })
-    } catch (assertionError) {
-      this.#result.reject(assertionError)
-    }
-  }
-
-  /** The request's objects count against the memory pool too: with small batches they take many times the batch bytes. */
-  get #objectsBytes(): number {
-    return this.#responses.length * MEMORY_BYTES_PER_ITEM.append
-  }
-
   #appendOnceHosted(target: PartitionAppend, index: number): void {
-    const { registry } = this.#options
+    const { registry } = this.#context
     const key = registry.keyOf(target.topicId, target.partition)
     const logCreated = registry.whenLogCreated(key, this.#timeoutMs)
     if (logCreated === null) this.#appendOnceEpochKnown(key, target, index)
@@ -226,12 +226,12 @@ class ProduceOperation {
   #appendOnceEpochKnown(key: PartitionKey, target: PartitionAppend, index: number): void {
     let partition: Partition
     try {
-      partition = this.#options.registry.require(key)
+      partition = this.#context.registry.require(key)
     } catch (thrown) {
       this.fail(index, thrown)
       return
     }
-    const counters = this.#options.counters.topic(target.topicId)
+    const counters = this.#context.counters.topic(target.topicId)
     counters.produceRequests++
     const append = { target, index, partition, counters, transaction: null }
     const waitMs = Math.min(this.#timeoutMs, LEADER_EPOCH_WAIT_MAX_MS)
@@ -255,7 +255,7 @@ class ProduceOperation {
         requireWritableLeader(append),
         batches,
         this.#request,
-        this.#options.verifier,
+        this.#context.verifier,
       )
       const { verification } = transaction.guard
       const resume = (): void => this.#appendInTurn({ ...append, transaction })
@@ -268,7 +268,7 @@ class ProduceOperation {
 
   /** Batches that must be decompressed or converted can take long, so they wait for their turn in the scheduler. */
   #appendInTurn(append: HostedAppend): void {
-    const { scheduler, recompressor } = this.#options
+    const { scheduler, recompressor } = this.#context
     const { key } = append.partition
     const { batches } = append.target
     try {
@@ -298,7 +298,7 @@ class ProduceOperation {
       const request = { batches: target.batches, acks: this.acks, counters }
       const role = requireWritableLeader(append)
       const { limits } = role
-      const recompressed = this.#options.recompressor.recompress(role, request, recompression)
+      const recompressed = this.#context.recompressor.recompress(role, request, recompression)
       if (recompressed instanceof Promise) {
         return recompressed
           .then((batches) => {
@@ -339,9 +339,9 @@ class ProduceOperation {
     if (recompressed === null) role.validate(batches, this.acks)
     const appended = role.appendValidated(batches, this.acks, target.pipelined, transaction?.version)
     if (recompressed !== null)
-      this.#options.recompressor.holdGrowth(batches.length - target.batches.length, appended.written)
+      this.#context.recompressor.holdGrowth(batches.length - target.batches.length, appended.written)
     if (appended.isDuplicate && target.mayReuseSequences === true)
-      requireSameRecords(role, batches, appended, this.#options.environment.cpu)
+      requireSameRecords(role, batches, appended, this.#context.environment.cpu)
         .then(this.#onAppended.bind(this, append, role, appended))
         .catch(this.#reject.bind(this, append))
     else this.#onAppended(append, role, appended)
@@ -349,7 +349,7 @@ class ProduceOperation {
 
   #converterOf({ limits }: LeaderRole): BatchConverter | null {
     if (!limits.converter) return null
-    const converter = this.#options.converters?.[limits.converter]
+    const converter = this.#context.converters?.[limits.converter]
     if (converter === undefined) throw new VltavaError('INVALID_TOPIC')
     return converter
   }
@@ -375,7 +375,7 @@ class ProduceOperation {
   }
 
   #startDeadlineTimer(): Timer {
-    const { clock } = this.#options.environment
+    const { clock } = this.#context.environment
     return clock.setTimer(this.#deadlineMs - clock.monotonicMs(), () => {
       // A partition that is appended after the deadline needs a new timer.
       this.#deadlineTimer = null
@@ -389,47 +389,41 @@ class ProduceOperation {
       counters.bytesRejected += target.batches.length
     this.fail(index, thrown)
   }
-}
 
-interface HostedAppend {
-  readonly target: PartitionAppend
-  /** The position in the request. */
-  readonly index: number
-  readonly partition: Partition
-  readonly counters: TopicCounters
-  readonly transaction: TransactionalAppend | null
-}
-
-function requireWritableLeader({ partition, target, transaction }: HostedAppend): LeaderRole {
-  const role = partition.requireLeader()
-  if (role.isInternal)
-    throw new VltavaError('INVALID_TOPIC', 'The topic is internal: only brokers write to it.')
-  role.checkEpoch(target.currentLeaderEpoch)
-  if (transaction !== null) requireStillGuarded(transaction)
-  return role
-}
-
-function hasConverter({ partition }: HostedAppend): boolean {
-  return Boolean(partition.leader?.limits.converter)
-}
-
-function toConverterAppend(append: HostedAppend, role: LeaderRole, request: ProduceOptions): ConverterAppend {
-  return {
-    batches: append.target.batches,
-    acks: request.acks,
-    isPipelined: append.target.pipelined,
-    transactionVersion: append.transaction?.version,
-    permissions: request.permissions,
-    principal: request.principal,
-    requireWritable() {
-      if (requireWritableLeader(append) !== role)
-        throw new VltavaError('NOT_LEADER_OR_FOLLOWER', undefined, { definite: true })
-    },
+  /** Records the result of one partition. Each partition calls either this or `fail`, exactly once. */
+  complete(index: number, response: PartitionResponse): void {
+    this.#responses[index] = response
+    if (--this.#pendingCount > 0) return
+    this.#deadlineTimer?.cancel()
+    this.#context.environment.listenerCapacity?.memoryPool?.free(this.#objectsBytes)
+    this.#result.resolve({ partitions: this.#responses })
+    this.#handOverMessage()
   }
-}
 
-function recompressionOf({ partition: { leader }, target }: HostedAppend): Recompression | null {
-  return leader ? recompressionFor(leader.limits, target.batches) : null
+  /** Tells the pool of receive buffers that only the batches of the request's message are still needed, until they are written. */
+  #handOverMessage(): void {
+    let batchesBytes = 0
+    for (const { batches } of this.#appends) batchesBytes += batches.length
+    this.#context.environment.listenerCapacity?.receiveBuffers?.handOver(
+      this.#appends[0]!.batches,
+      batchesBytes,
+    )
+  }
+
+  fail(index: number, thrown: unknown): void {
+    try {
+      const recordErrors = refusedRecordsOf(thrown)?.errors.slice(0, this.#recordErrorsLeft) ?? []
+      this.#recordErrorsLeft -= recordErrors.length
+      this.complete(index, { ...failedResponse(thrown), recordErrors })
+    } catch (assertionError) {
+      this.#result.reject(assertionError)
+    }
+  }
+
+  /** The request's objects count against the memory pool too: with small batches they take many times the batch bytes. */
+  get #objectsBytes(): number {
+    return this.#responses.length * MEMORY_BYTES_PER_ITEM.append
+  }
 }
 
 /** A partition of a request whose batches are appended, and wait for their write or, with acks=all, for their commit. */
@@ -524,6 +518,218 @@ function failedResponse(thrown: unknown): PartitionResponse {
     logAppendTimeMs: -1,
     invalidTimestamp: code === 'INVALID_TIMESTAMP',
     allRecordsInvalid: refusedRecordsOf(thrown)?.isWholeBatch ?? false,
+  }
+}
+
+function requireWritableLeader({ partition, target, transaction }: HostedAppend): LeaderRole {
+  const role = partition.requireLeader()
+  if (role.isInternal)
+    throw new VltavaError('INVALID_TOPIC', 'The topic is internal: only brokers write to it.')
+  role.checkEpoch(target.currentLeaderEpoch)
+  if (transaction?.role.hasEnded)
+    throw new VltavaError('NOT_LEADER_OR_FOLLOWER', undefined, { definite: true })
+  transaction?.guard.requireValid()
+  return role
+}
+
+function hasConverter({ partition }: HostedAppend): boolean {
+  return Boolean(partition.leader?.limits.converter)
+}
+
+function toConverterAppend(append: HostedAppend, role: LeaderRole, request: ProduceOptions): ConverterAppend {
+  return {
+    batches: append.target.batches,
+    acks: request.acks,
+    isPipelined: append.target.pipelined,
+    transactionVersion: append.transaction?.version,
+    permissions: request.permissions,
+    principal: request.principal,
+    requireWritable() {
+      if (requireWritableLeader(append) !== role)
+        throw new VltavaError('NOT_LEADER_OR_FOLLOWER', undefined, { definite: true })
+    },
+  }
+}
+
+function recompressionOf({ partition: { leader }, target }: HostedAppend): Recompression | null {
+  return leader ? recompressionFor(leader.limits, target.batches) : null
+}
+
+interface TransactionalAppend {
+  /** The guard holds only in this leadership. */
+  readonly role: LeaderRole
+  readonly guard: VerificationGuard
+  readonly version: TransactionVersion
+}
+
+/** Checks only the first batch, because the log refuses a batch with a producer id unless it is the only one. */
+function isTransactionalAppend(batches: Uint8Array): boolean {
+  return batches.length >= HEADER_BYTES && isTransactional(batches, 0) && magicOf(batches, 0) === MAGIC
+}
+
+/**
+ * Before a leader appends a transaction's first batch, the coordinator must confirm the transaction (KIP-890). This returns the
+ * transaction's guard, and starts that verification if necessary. The caller awaits `guard.verification`, and calls `requireWritableLeader`
+ * right before the append. The transaction's marker invalidates the guard, so a batch is never appended after it.
+ */
+function guardAppend(
+  role: LeaderRole,
+  batch: Uint8Array,
+  { acks, transactionalId = null, transactionVersion: version = 2 }: ProduceOptions,
+  verifier: TransactionVerification,
+): TransactionalAppend {
+  if (transactionalId === null)
+    throw new VltavaError(
+      'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
+      'A request with a transactional batch must name its transactional id.',
+    )
+  // A failover could lose an acknowledged batch, and the rest of the transaction would still commit.
+  if (acks !== -1)
+    throw new VltavaError('INVALID_REQUEST', `A transactional batch needs acks=all, got acks=${acks}.`)
+  const producer = {
+    transactionalId,
+    producerId: producerIdOf(batch, 0),
+    producerEpoch: producerEpochOf(batch, 0),
+  }
+  const verify = (): Promise<void> => verifier.verify(producer, role, version).catch(throwAsProduceError)
+  return { role, version, guard: role.verificationGuards.acquire(producer, verify) }
+}
+
+/** Producers expect no coordinator errors in a produce response. All of them retry NOT_ENOUGH_REPLICAS. */
+function throwAsProduceError(error: unknown): never {
+  if (!(error instanceof VltavaError)) throw error
+  if (error.code === 'PRODUCER_FENCED') throw new VltavaError('INVALID_PRODUCER_EPOCH', error.message)
+  if (error.code === 'COORDINATOR_NOT_AVAILABLE') throw new VltavaError('NOT_ENOUGH_REPLICAS', error.message)
+  throw error
+}
+
+/**
+ * Tells a producer's retry from other records under the same sequence numbers. After a failed send, kafkajs reuses its numbers, although
+ * the batch may have been stored. Taking the next batch for a duplicate would acknowledge records that are not in the log.
+ *
+ * Compares a batch with the stored one that has its sequence numbers. Records that the log no longer has count as equal. Timestamps are
+ * ignored, because some clients set them anew for each attempt.
+ * @throws VltavaError OUT_OF_ORDER_SEQUENCE_NUMBER if the records differ, and the errors of a read
+ */
+async function requireSameRecords(
+  replica: Replica,
+  batch: Uint8Array,
+  { baseOffset, written }: LeaderAppendResult,
+  cpu: ChecksumsAndCodecs,
+): Promise<void> {
+  await written
+  if (baseOffset < replica.log.logStartOffset) return
+  const read = { offset: baseOffset, isolation: 'logEndOffset', maxBytes: 1, atLeastOneBatch: true } as const
+  const [part] = (await replica.read({ ...read, waitsForStore: true })).batches
+  if (part === undefined || baseOffsetOf(part, 0) !== baseOffset || isEmptyBatch(part, 0)) return
+  const storedBatch = part.subarray(0, batchSizeOf(part, 0))
+  const stored = new RecordCursor(storedBatch, decompressRecords(storedBatch, cpu))
+  const sent = new RecordCursor(batch, decompressRecords(batch, cpu))
+  let index = -1
+  while (stored.next()) {
+    while (index < stored.offset - baseOffset && sent.next()) index++
+    if (!isSameRecord(stored, sent, cpu))
+      throw new VltavaError(
+        'OUT_OF_ORDER_SEQUENCE_NUMBER',
+        `The producer has used these sequence numbers for other records, which are stored at offset ${baseOffset}. Create a new producer.`,
+      )
+  }
+}
+
+function isSameRecord(a: RecordCursor, b: RecordCursor, cpu: ChecksumsAndCodecs): boolean {
+  const [ours, theirs] = [a.headers(cpu), b.headers(cpu)]
+  return (
+    equalNullableBytes(a.key(), b.key()) &&
+    equalNullableBytes(a.value(), b.value()) &&
+    ours.length === theirs.length &&
+    ours.every(({ key, value }, i) => key === theirs[i]!.key && equalNullableBytes(value, theirs[i]!.value))
+  )
+}
+
+/**
+ * Lets a feature take over the appends to one of its topics, so that the produce path need not know the feature. The topic's limits name
+ * the converter. It checks each produced batch, changes it into the form that the topic stores, and appends it. The only converter is that
+ * of the timer topic.
+ */
+export interface BatchConverter {
+  /** Appends in the order of the calls, even if it returns a promise. */
+  append(role: LeaderRole, append: ConverterAppend): LeaderAppendResult | Promise<LeaderAppendResult>
+}
+
+export interface ConverterAppend {
+  /** The producer's permissions. A record can name another topic, as a timer names its target, and the converter must authorize that. */
+  readonly permissions: Permissions
+  readonly principal: string
+  readonly batches: Uint8Array
+  readonly acks: -1 | 0 | 1
+  /** Whether the producer sent these batches while earlier ones were still unacknowledged. The log needs it to check their sequence. */
+  readonly isPipelined: boolean
+  readonly transactionVersion: TransactionVersion | undefined
+  /** Throws if the leadership or the transaction has ended. Call it immediately before the append. */
+  readonly requireWritable: () => void
+}
+
+/**
+ * The lag that an index may have before responses are delayed. It catches up with this number of records in one step, and a lower limit
+ * would make it write more and smaller files.
+ */
+const INDEX_LAG_MAX_RECORDS = 1_000
+/** Far below the timeouts of clients and transactions. */
+const INDEX_DELAY_MAX_MS = 5_000
+
+/**
+ * Slows down producers that outrun a key index (ADR 88). It delays only responses: the records are appended and replicated as always, so
+ * neither their order nor a follower depends on it. An index needs nothing from a request, so the wait cannot deadlock.
+ */
+export class IndexBackpressure {
+  readonly #context: HostingContext
+  readonly #indexes: KeyIndexes
+  /** The size of the requests whose responses are delayed. They still count against the request memory of all clients. */
+  #heldBytes = 0
+
+  constructor(context: HostingContext, indexes: KeyIndexes) {
+    this.#indexes = indexes
+    this.#context = context
+  }
+
+  /**
+   * Delays a produce response until its key indexes are at most INDEX_LAG_MAX_RECORDS behind. It waits only for an index that is *outrun*,
+   * which means that it lags because records arrive too fast. Slower producers would not help an index that is being rebuilt, or a full
+   * disk. The delay ends after half of the request's timeout or INDEX_DELAY_MAX_MS, whichever is less. Call it when the request arrives. A
+   * request that also has a partition without an index is never delayed.
+   */
+  delay(
+    response: Promise<Response>,
+    appends: readonly PartitionAppend[],
+    timeoutMs: number,
+  ): Promise<Response> {
+    const { registry, environment } = this.#context
+    const indexes: KeyIndex[] = []
+    let sizeBytes = 0
+    for (const { topicId, partition, batches } of appends) {
+      const index = registry.find(registry.keyOf(topicId, partition))?.keyIndex
+      if (!index) return response
+      indexes.push(index)
+      sizeBytes += batches.length
+    }
+    const deadlineMs = environment.clock.monotonicMs() + Math.min(INDEX_DELAY_MAX_MS, timeoutMs / 2)
+    return response.then((result) => {
+      const behind = indexes.filter((index) => index.isOutrun && index.lag > INDEX_LAG_MAX_RECORDS)
+      // A client must learn of an error at once, or it would keep sending to a former leader.
+      if (behind.length === 0 || result.partitions.some(({ error }) => error !== null)) return result
+      return this.#hold(behind, sizeBytes, deadlineMs).then(() => result)
+    })
+  }
+
+  async #hold(behind: readonly KeyIndex[], sizeBytes: number, deadlineMs: number): Promise<void> {
+    const { environment } = this.#context
+    const requestMemory = environment.listenerCapacity?.memoryPool.memory
+    // Delayed requests may hold only half of the request memory. The other half is for the producers of other topics.
+    if (requestMemory !== undefined && this.#heldBytes + sizeBytes > requestMemory.limitBytes / 2) return
+    const targets = behind.map((index) => ({ index, offset: index.log.logEndOffset - INDEX_LAG_MAX_RECORDS }))
+    this.#heldBytes += sizeBytes
+    for (const { index, offset } of targets) await this.#indexes.whenCaughtUp(index, offset, deadlineMs)
+    this.#heldBytes -= sizeBytes
   }
 }
 
