@@ -6,7 +6,12 @@ import type { Command } from 'commander'
 import type { BrokerListing, Drained, DrainOptions as Wanted } from '../client/admin/broker-admin.ts'
 import { followMoves, type MoveRound, movesOff, partitionName } from '../client/admin/reassign-calls.ts'
 import type { Client } from '../client/client.ts'
-import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import {
+  type CommonOptions,
+  REQUEST_TIMEOUT_MS,
+  withClient,
+  withConnectionOptions,
+} from './terminal/client-options.ts'
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import {
@@ -25,9 +30,6 @@ import { formatColumns, painter, plural } from './terminal/output.ts'
 import { ProgressLine, progressBar } from './terminal/progress.ts'
 import { EXIT, isOutputTty, printJson, printToStderr, type Terminal } from './terminal/terminal.ts'
 import { parseId } from './terminal/text-options.ts'
-
-/** Request timeout; shorter than the client's default because the command is interactive. */
-const REQUEST_TIMEOUT_MS = 15_000
 
 type BrokerChange = 'cordon' | 'uncordon' | 'unregister'
 

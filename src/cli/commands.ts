@@ -196,7 +196,7 @@ export const COMMAND_GROUPS: readonly CommandGroup[] = [
       {
         name: 'log',
         summary: 'inspect the data files of a node without changing them',
-        load: async () => (await import('./log/log.ts')).addLogCommands,
+        load: async () => (await import('./log.ts')).addLogCommands,
       },
       {
         name: 'bench',

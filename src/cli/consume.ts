@@ -4,16 +4,16 @@ import type { Command } from 'commander'
 import { printable } from '../base/printable.ts'
 import type { Client } from '../client/client.ts'
 import { type StartPosition as ClientPosition, countsFromEnd } from '../client/cluster/start-position.ts'
+import { parseToken } from '../client/common/token.ts'
 import type { Consumer } from '../client/consumer/consumer.ts'
 import { requireComplete } from '../client/reads/transaction-wait.ts'
 import { FILTER_KEYS_MAX } from '../model/keys.ts'
 import { ISOLATION_LEVELS, type IsolationLevel } from '../model/transactions/transaction.ts'
-import { QueueReader, type QueueReaderOptions } from './queues/queue-reader.ts'
-import type { OffsetsByPartition } from './records/consume-limit.ts'
-import { checkFormat, isJsonFormat } from './records/format-mistakes.ts'
 import { GroupReader, type GroupReaderOptions } from './records/group-reader.ts'
-import { parseReadRange } from './records/offset-spellings.ts'
+import { QueueReader, type QueueReaderOptions } from './records/queue-reader.ts'
 import {
+  checkFormat,
+  isJsonFormat,
   noEscaping,
   orNull,
   PLACEHOLDER_HELP,
@@ -22,14 +22,20 @@ import {
   type RecordFormat,
 } from './records/record-format.ts'
 import { recordToJson } from './records/record-json.ts'
-import { CONSUME_SPELLINGS, RECORD_SPELLINGS } from './records/record-spellings.ts'
-import { parseTokenOption, whenTokenOffsetsCommitted } from './records/tokens.ts'
-import { readTopics } from './records/topic-reader.ts'
+import { keyProperties, NO_SCHEMAS, parseTokenOption, RECORD_SPELLINGS } from './records/record-options.ts'
+import { type OffsetsByPartition, readTopics } from './records/topic-reader.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { collectRepeatedOption } from './terminal/repeated-options.ts'
-import { CONNECTION_SPELLINGS, withSpellings } from './terminal/spellings.ts'
+import {
+  CONNECTION_SPELLINGS,
+  clientProperties,
+  NO_PATTERNS,
+  PROPERTY_FLAGS,
+  type Spellings,
+  withSpellings,
+} from './terminal/spellings.ts'
 import {
   EXIT,
   isOutputTty,
@@ -42,6 +48,7 @@ import {
 import {
   parseDelimiter,
   parseDuration,
+  parseFrom,
   parseId,
   parseOptionalInteger,
   parseReadFrom,
@@ -150,39 +157,56 @@ export function addConsumeCommand(command: Command, run: RunAction): void {
   withSpellings(command, CONNECTION_SPELLINGS, RECORD_SPELLINGS, CONSUME_SPELLINGS)
 }
 
+const CONSUMER_PROPERTIES = clientProperties({
+  'isolation.level': { option: '--isolation' },
+  'auto.offset.reset': {
+    values: { earliest: {}, beginning: {}, smallest: {} },
+    otherwise: 'use --from end, which with --group applies only where there is no committed offset',
+  },
+  'group.id': { otherwise: 'use --group <name>, which commits the offsets of the printed records' },
+  'enable.auto.commit': { otherwise: '--group always commits; leave out --group to read without committing' },
+})
+
+const USE_FORMAT = "use --format, such as --format '%T %p %o %h %k %s\\n', or --json"
+
+const CONSUME_SPELLINGS: Spellings = {
+  aliases: {
+    '--offset': '--from',
+    '-g': '--group',
+    '--max-messages': '--max-records',
+    '--isolation-level': '--isolation',
+    '--partitions': '--partition',
+    '-J': '--json',
+  },
+  ignored: ['-C'],
+  translated: {
+    [PROPERTY_FLAGS]: CONSUMER_PROPERTIES,
+    '--consumer-property, --command-property <name=value>': CONSUMER_PROPERTIES,
+    '--property, --formatter-property <name=value>': keyProperties('print.key', USE_FORMAT),
+    '--read-committed': { '--isolation': 'read_committed' },
+    '--pretty-print <boolean>': (values, { format }) => {
+      if (values.at(-1) === 'false') return format === undefined ? { '--json': true } : {}
+      throw new UsageError(
+        '--pretty-print: --json prints each record on one line; pipe it into jq to indent it',
+      )
+    },
+  },
+  refused: {
+    '-P': 'use "vltava produce"',
+    '-O, --meta-only, --formatter': USE_FORMAT,
+    '-s, --use-schema-registry, --key-deserializer, --value-deserializer': NO_SCHEMAS,
+    '-r': 'there is no option for regular expressions (rpk) or for a schema registry (kcat)',
+    '--regex, --include, --whitelist': NO_PATTERNS,
+    '--timeout-ms': 'use --exit-at-end to stop after the last record',
+    '--rack': 'use --read-from any, or --read-from <broker id>',
+    '--balancer, --fetch-max-bytes, --fetch-max-wait, --print-control-records': 'there is no such option',
+  },
+}
+
 interface ParsedOptions extends Omit<GroupReaderOptions, 'group' | 'topics'> {
   readonly partition: number | null
   readonly transactionWaitMs: number | undefined
   readonly keys: readonly string[] | undefined
-}
-
-function toClientPosition(start: StartPosition): ClientPosition {
-  return typeof start === 'object' && 'offset' in start ? start.offset : start
-}
-
-function parseIsolation(text = 'read_committed'): IsolationLevel {
-  const level = ISOLATION_LEVELS.find((name) => name === text)
-  if (level !== undefined) return level
-  throw new UsageError(`--isolation must be ${ISOLATION_LEVELS.join(' or ')}, got ${JSON.stringify(text)}`)
-}
-
-/** The options that cannot be combined with --key, each with the reason. */
-const NOT_WITH_KEYS = [
-  ['group', '--group', 'its commits would skip the records of all other keys'],
-  ['queue', '--queue', 'a queue delivers the records of all keys'],
-  ['causal', '--causal', 'the filter hides the records that others depend on'],
-] as const
-
-function parseKeys(options: ConsumeOptions, from: ClientPosition): readonly string[] | undefined {
-  const keys = options.key
-  if (keys === undefined) return undefined
-  for (const [name, flag, reason] of NOT_WITH_KEYS)
-    if (options[name] !== undefined) throw new UsageError(`${flag} does not work with --key: ${reason}`)
-  if (countsFromEnd(from))
-    throw new UsageError('--from -N counts the records of all keys; with --key, start at a time or an offset')
-  if (keys.length > FILTER_KEYS_MAX)
-    throw new UsageError(`--key may be given ${FILTER_KEYS_MAX} times, got ${keys.length}`)
-  return keys
 }
 
 function parseConsumeOptions(options: ConsumeOptions, terminal: Terminal): ParsedOptions {
@@ -222,6 +246,79 @@ function parseConsumeOptions(options: ConsumeOptions, terminal: Terminal): Parse
   }
 }
 
+const NO_END = 'there is no option to stop at an offset or a time; use --exit-at-end or --max-records'
+
+/** What to do instead of the forms that have no equivalent. */
+const REFUSED: readonly (readonly [RegExp, string])[] = [
+  [/^e@|^@?:.|^\d+[:-]\d+$|^@(?:-\w+|\d+|[\d-]+|[\d-]+T[\d:.]+Z):./, NO_END],
+  [/^\+\d+$/, 'no position counts from the beginning; give an offset, or -N for the last N records'],
+  [/^stored$/, 'only a group has stored offsets; add --group <name>'],
+  [/^(?:json|yaml|wide)$/, '-o says where to start; use --json or --format to choose the output'],
+]
+
+/** The start positions of rpk and kcat, each with Vltava's form of it. In rpk, a date is in UTC. */
+const STARTS: readonly (readonly [RegExp, string])[] = [
+  [/^(?:oldest)?$/, 'beginning'],
+  [/^newest$/, 'end'],
+  [/^(\d+|@\d{10}|@\d{13}|@[\d-]+T[\d:.]+Z)$/, '$1'],
+  [/^@-((?:[\d.]+[a-z]+)+)$/, '@$1'],
+  [/^(@\d{4}-\d\d-\d\d)$/, '$1T00:00Z'],
+]
+
+/**
+ * Parses the last value of --from, including the forms that only kcat and rpk have, such as `s@<ms>`, `oldest` and `5:end`. kcat gives the
+ * start and the end as two values, so the others are checked for an end, which is refused.
+ */
+export function parseReadRange(
+  texts: readonly string[],
+  { nowMs, hasGroup }: { readonly nowMs: number; readonly hasGroup: boolean },
+): { readonly start: StartPosition; readonly exitsAtEnd: boolean } {
+  const text = texts.at(-1) ?? 'beginning'
+  if (text === 'stored' && hasGroup) return { start: 'beginning', exitsAtEnd: false }
+  if (/^s@\d{1,15}$/.test(text)) {
+    if (texts.some((one) => one.startsWith('e@'))) throw new UsageError(`--from e@: ${NO_END}`)
+    return { start: { timestampMs: Number(text.slice(2)) }, exitsAtEnd: false }
+  }
+  const start = text.replace(/^@?:end$|(?<=.):(?:end)?$/, '')
+  // A date without a trailing `:` or `:end` is in Vltava's own form, and so in local time.
+  const isForeign = start !== text || /^(?:oldest|newest|@-)/.test(text)
+  const form = isForeign ? STARTS.find(([pattern]) => pattern.test(start)) : undefined
+  if (form !== undefined)
+    return { start: parseFrom(start.replace(...form), nowMs), exitsAtEnd: text.endsWith(':end') }
+  const advice = REFUSED.find(([pattern]) => pattern.test(text))?.[1]
+  if (advice !== undefined) throw new UsageError(`--from ${JSON.stringify(text)}: ${advice}`)
+  return { start: parseFrom(text, nowMs), exitsAtEnd: false }
+}
+
+/** The options that cannot be combined with --key, each with the reason. */
+const NOT_WITH_KEYS = [
+  ['group', '--group', 'its commits would skip the records of all other keys'],
+  ['queue', '--queue', 'a queue delivers the records of all keys'],
+  ['causal', '--causal', 'the filter hides the records that others depend on'],
+] as const
+
+function parseKeys(options: ConsumeOptions, from: ClientPosition): readonly string[] | undefined {
+  const keys = options.key
+  if (keys === undefined) return undefined
+  for (const [name, flag, reason] of NOT_WITH_KEYS)
+    if (options[name] !== undefined) throw new UsageError(`${flag} does not work with --key: ${reason}`)
+  if (countsFromEnd(from))
+    throw new UsageError('--from -N counts the records of all keys; with --key, start at a time or an offset')
+  if (keys.length > FILTER_KEYS_MAX)
+    throw new UsageError(`--key may be given ${FILTER_KEYS_MAX} times, got ${keys.length}`)
+  return keys
+}
+
+function toClientPosition(start: StartPosition): ClientPosition {
+  return typeof start === 'object' && 'offset' in start ? start.offset : start
+}
+
+function parseIsolation(text = 'read_committed'): IsolationLevel {
+  const level = ISOLATION_LEVELS.find((name) => name === text)
+  if (level !== undefined) return level
+  throw new UsageError(`--isolation must be ${ISOLATION_LEVELS.join(' or ')}, got ${JSON.stringify(text)}`)
+}
+
 /** The options that cannot be combined with --queue, each with the reason. */
 const NOT_FOR_QUEUES = [
   ['group', '--group', 'a name is either a queue or a consumer group'],
@@ -257,40 +354,54 @@ async function consume(
   const parsed = parseConsumeOptions(options, terminal)
   const warning = checkFormat(options)
   if (warning !== null) printToStderr(terminal, warning)
-  if (options.queue !== undefined) {
-    const reading = { ...parsed, queue: options.queue, topics, from: parseQueueStart(options, parsed) }
-    const isAccepted = await withClient(options, terminal, (client) =>
-      new QueueReader(client, reading, terminal).run(),
+  const { queue, group } = options
+  const exitCode = (isConfirmed: boolean): number => {
+    if (terminal.interrupted.aborted) return terminal.isOutputClosed() ? EXIT.done : EXIT.interrupted
+    return isConfirmed ? EXIT.done : EXIT.failed
+  }
+  if (queue !== undefined) {
+    const reading = { ...parsed, queue, topics, from: parseQueueStart(options, parsed) }
+    return exitCode(
+      await withClient(options, terminal, (client) => new QueueReader(client, reading, terminal).run()),
     )
-    return isAccepted || terminal.interrupted.aborted ? exitCodeOf(terminal) : EXIT.failed
   }
   return withClient(options, terminal, async (client) => {
-    const { after, partition, isolation } = parsed
-    if (after !== undefined && parsed.exitAtEnd)
-      await Promise.all(
-        topics.map((topic) => whenTokenOffsetsCommitted(client, { topic, after, partition, isolation })),
-      )
-    return await printRecords(client, { topics, group: options.group, parsed }, terminal)
+    if (parsed.after !== undefined && parsed.exitAtEnd)
+      await Promise.all(topics.map((topic) => whenTokenOffsetsCommitted(client, topic, parsed)))
+    if (group === undefined) {
+      await printTopics(client, topics, parsed, terminal)
+      return exitCode(true)
+    }
+    if (parsed.exitAtEnd) await Promise.all(topics.map((topic) => waitForTransactions(client, topic, parsed)))
+    return exitCode(await new GroupReader(client, { ...parsed, group, topics }, terminal).run())
   })
 }
 
-interface Reading {
-  readonly topics: readonly string[]
-  readonly group: string | undefined
-  readonly parsed: ParsedOptions
+/**
+ * Waits until the records of --after can be read. With acks=1 or an open transaction, they may still be beyond the offset at which
+ * `--exit-at-end` would stop.
+ */
+async function whenTokenOffsetsCommitted(
+  client: Client,
+  topic: string,
+  { after, partition: only, isolation }: ParsedOptions,
+): Promise<void> {
+  const { id } = await client.admin.describeTopic(topic)
+  const marks = parseToken(after!).filter(
+    (mark) => mark.topic.topicId === id && (only === null || mark.partition === only),
+  )
+  await Promise.all(
+    marks.map(({ partition }) => client.read({ topic, partition, after, isolation, from: 'end' })),
+  )
 }
 
-async function printRecords(
+async function printTopics(
   client: Client,
-  { topics, group, parsed }: Reading,
+  topics: readonly string[],
+  parsed: ParsedOptions,
   terminal: Terminal,
-): Promise<number> {
-  if (group !== undefined) {
-    if (parsed.exitAtEnd) await Promise.all(topics.map((topic) => waitForTransactions(client, topic, parsed)))
-    const isCommitted = await new GroupReader(client, { ...parsed, group, topics }, terminal).run()
-    return isCommitted || terminal.interrupted.aborted ? exitCodeOf(terminal) : EXIT.failed
-  }
-  const consumers = [...new Set(topics)].map((topic) => openConsumer(client, { topic, parsed }, terminal))
+): Promise<void> {
+  const consumers = [...new Set(topics)].map((topic) => openConsumer(client, topic, parsed, terminal))
   try {
     await readTopics(consumers, {
       from: parsed.from,
@@ -304,7 +415,6 @@ async function printRecords(
   } finally {
     await Promise.all(consumers.map((consumer) => consumer.close()))
   }
-  return exitCodeOf(terminal)
 }
 
 /** @throws VltavaError TRANSACTION_STILL_OPEN if the topic cannot be read to its end */
@@ -326,15 +436,7 @@ async function highWatermarksOf(client: Client, topic: string): Promise<OffsetsB
   }
 }
 
-function exitCodeOf(terminal: Terminal): number {
-  return terminal.interrupted.aborted && !terminal.isOutputClosed() ? EXIT.interrupted : EXIT.done
-}
-
-function openConsumer(
-  client: Client,
-  { topic, parsed }: { readonly topic: string; readonly parsed: ParsedOptions },
-  terminal: Terminal,
-): Consumer {
+function openConsumer(client: Client, topic: string, parsed: ParsedOptions, terminal: Terminal): Consumer {
   return client.consumer({
     topic,
     from: parsed.from,

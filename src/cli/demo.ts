@@ -10,10 +10,10 @@ import { type DemoResult, runFailoverDemo } from './demo-story.ts'
 import { removeTree } from './local/cluster-directory.ts'
 import { LocalCluster } from './local/local-cluster.ts'
 import { freePorts } from './local/ports.ts'
+import { stripBom } from './records/input-text.ts'
 import { RecordSplitter } from './records/record-splitter.ts'
 import { DEMO_SCENARIOS, findScenarioByName, formatScenarioList } from './stories/catalog.ts'
 import type { DemoScenario } from './stories/stage.ts'
-import { stripBom } from './terminal/bom-text.ts'
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { formatByteSize, formatCount, formatSeconds, plural } from './terminal/output.ts'
@@ -85,7 +85,7 @@ export async function readLines(file: string | undefined): Promise<readonly Uint
     throw problem
   }
   try {
-    const text = stripBom(createReadStream(path), { convertCrlf: true, onBom: () => {}, onTruncated })
+    const text = stripBom(createReadStream(path), { convertCrlf: true, onTruncated })
     let readBytes = 0
     for await (const chunk of text) {
       splitter.push(chunk, take)

@@ -16,14 +16,16 @@ import { encodeBytes, recordToJson } from './records/record-json.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
-import { confirmNothingHidden } from './terminal/incomplete-lists.ts'
+import {
+  confirmNothingHidden,
+  DEFAULT_TABLE_LIMIT,
+  formatUtcSeconds,
+  parseListLimit,
+  printListing,
+} from './terminal/listings.ts'
 import { formatCount, jsonLine, painter, plural, table } from './terminal/output.ts'
-import { EXIT, printToStderr, type Terminal, UsageError, write } from './terminal/terminal.ts'
-import { parseOptionalInteger } from './terminal/text-options.ts'
+import { EXIT, printToStderr, type Terminal, UsageError } from './terminal/terminal.ts'
 
-/** Rows that share their column widths. A longer listing is printed as several tables, so that it needs no more memory. */
-const ROWS_PER_TABLE = 1_000
-const DEFAULT_TABLE_LIMIT = 100
 const ERROR_MAX_CHARACTERS = 100
 const CAUSE_MAX_CHARACTERS = 200
 const KEY_MAX_CHARACTERS = 40
@@ -99,10 +101,6 @@ export function addDlqCommands(dlq: Command, run: RunAction): void {
     .action(run(advance.bind(null, 'skip')))
 }
 
-function parseLimit({ limit }: SelectionOptions): number | null {
-  return parseOptionalInteger(limit, { option: '--limit', min: 1, max: Number.MAX_SAFE_INTEGER })
-}
-
 function parseLetter({ letter }: ReplayOptions): DeadLetterPosition | null {
   if (letter === undefined) return null
   const match = /^(\d{1,9})\/(\d{1,15})$/.exec(letter)
@@ -140,18 +138,29 @@ async function select(client: Client, name: string, { topic, group }: SelectionO
 
 /** Without any selection, it lists the dead-letter topics instead. */
 async function list(name: string | undefined, options: ListOptions, terminal: Terminal): Promise<number> {
-  const limit = parseLimit(options) ?? (options.json === true ? null : DEFAULT_TABLE_LIMIT)
+  const limit = parseListLimit(options.limit) ?? (options.json === true ? null : DEFAULT_TABLE_LIMIT)
   if ((name ?? options.topic ?? options.group ?? options.all ?? options.limit) === undefined)
     return await listTopics(options, terminal)
   const address = requireAddress(name, options)
   await withClient(options, terminal, async (client) => {
     const selection = await select(client, address, options)
     const letters = client.deadLetters.stream({ ...selection, all: options.all })
-    const hasMore = await printLetters(letters, { ...options, limit }, terminal)
+    const header = `LETTER${options.all === true ? ' STATE' : ''} TIME SOURCE GROUP ATTEMPTS KEY ERROR`
+    const count = await printListing(
+      letters,
+      {
+        json: options.json,
+        limit,
+        toJson: (letter) => ({ ...recordToJson(letter), source: letter.source, isPending: letter.isPending }),
+        toRow: (letter) => letterRow(letter, options.all === true),
+        toTable: (rows) => table(header, rows, painter(terminal)),
+      },
+      terminal,
+    )
     const { pending, total, expired, isUpperBound } = await client.deadLetters.describe(selection)
     const bound = isUpperBound ? 'up to ' : ''
-    if (hasMore)
-      printToStderr(terminal, `Stopped after ${plural(limit!, 'letter')}; raise --limit to see more.`)
+    if (limit !== null && count > limit)
+      printToStderr(terminal, `Stopped after ${plural(limit, 'letter')}; raise --limit to see more.`)
     printToStderr(
       terminal,
       `${address} holds ${bound}${plural(total, 'letter')}, ${pending > 0 ? bound : ''}${formatCount(pending)} pending.`,
@@ -191,38 +200,13 @@ function* topicNotes(listing: DeadLetterTopicListing): Iterable<string> {
   }
 }
 
-/** @returns whether the limit ended the listing */
-async function printLetters(
-  letters: AsyncIterable<DeadLetter>,
-  { json, all, limit }: Omit<ListOptions, 'limit'> & { readonly limit: number | null },
-  terminal: Terminal,
-): Promise<boolean> {
-  const { stdout } = terminal
-  const rows: (string | number | null)[][] = []
-  const header = `LETTER${all === true ? ' STATE' : ''} TIME SOURCE GROUP ATTEMPTS KEY ERROR`
-  const flush = (): Promise<void> => write(stdout, table(header, rows.splice(0), painter(terminal)))
-  let printed = 0
-  try {
-    for await (const letter of letters) {
-      if (printed++ === limit) return true
-      const { source, isPending } = letter
-      if (json === true) await write(stdout, jsonLine({ ...recordToJson(letter), source, isPending }))
-      else if (rows.push(letterRow(letter, all === true)) === ROWS_PER_TABLE) await flush()
-    }
-    return false
-  } finally {
-    if (rows.length > 0) await flush()
-  }
-}
-
 function letterRow(letter: DeadLetter, showsState: boolean): (string | number | null)[] {
   const { partition, offset, timestampMs, key, source, isPending } = letter
-  const time = new Date(timestampMs)
   const { text: keyText, encoding } = encodeBytes(key)
   return [
     `${partition}/${offset}`,
     ...(showsState ? [isPending ? 'pending' : 'done'] : []),
-    Number.isNaN(time.getTime()) ? timestampMs : time.toISOString().replace(/\.\d+Z$/, 'Z'),
+    Number.isNaN(new Date(timestampMs).getTime()) ? timestampMs : formatUtcSeconds(timestampMs),
     source && `${source.topic}/${source.partition}@${source.offset}`,
     source?.group ?? null,
     source?.attempts ?? null,
@@ -256,7 +240,7 @@ async function advance(
   const { dryRun, toSource, again, yes, json } = options
   const letter = parseLetter(options)
   const { interrupted: signal } = terminal
-  const common = { limit: parseLimit(options), letter, dryRun, signal }
+  const common = { limit: parseListLimit(options.limit), letter, dryRun, signal }
   if (again === true && letter === null) throw new UsageError('--again needs the --letter to send again')
   if (action === 'skip' && letter === null && dryRun !== true && yes !== true)
     throw new UsageError(

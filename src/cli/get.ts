@@ -1,8 +1,9 @@
+// `vltava get` prints the latest value of a key, which the topic's key index finds.
 import type { Command } from 'commander'
 import { bytes } from '../client/typed/codecs/codec.ts'
 import { printableBytes } from './records/record-format.ts'
 import { recordToJson } from './records/record-json.ts'
-import { parseTokenOption } from './records/tokens.ts'
+import { parseTokenOption } from './records/record-options.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'

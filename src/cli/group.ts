@@ -19,7 +19,7 @@ import {
 } from './terminal/client-options.ts'
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
-import { confirmNothingHidden, gapsNote, type Survey, surveyWithGaps } from './terminal/incomplete-lists.ts'
+import { confirmNothingHidden, gapsNote, type Survey, surveyWithGaps } from './terminal/listings.ts'
 import { jsonLine, NO_PAINT, type Paint, painter, plural, table } from './terminal/output.ts'
 import { collectRepeatedOption } from './terminal/repeated-options.ts'
 import {

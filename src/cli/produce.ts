@@ -2,56 +2,92 @@
 // reads the input. Normally each record is sent on its own (records/produce-run.ts). With an id or a condition, the whole input is one
 // "append", which is stored completely or not at all (records/append-run.ts).
 import type { Command } from 'commander'
+import { duration } from '../base/number-text.ts'
+import { DURATION_FORMS, parseDurationMs } from '../base/units.ts'
 import type { Client } from '../client/client.ts'
+import { parseVersion } from '../client/keys/versions.ts'
 import type { Delayed } from '../client/producer/timer-record.ts'
 import type { AppendOptions } from '../client/typed/keys/key-options.ts'
 import type { CompressionType } from '../formats/record/batch-format.ts'
-import { APPEND_TIMEOUT_MAX_MS, KEY_INDEX } from '../model/keys.ts'
-import { type AppendFlags, parseAppendFlags, withAppendOptions } from './records/append-options.ts'
+import { toVltavaError } from '../model/errors.ts'
+import { APPEND_TIMEOUT_MAX_MS, ID_MAX_BYTES, KEY_INDEX } from '../model/keys.ts'
+import { TIMER_DELAY_MAX_MS } from '../model/limits.ts'
 import { runAppend } from './records/append-run.ts'
-import { type Placement, placedInCopy } from './records/copy-partitions.ts'
-import { type DelayFlags, parseDelayFlags } from './records/delay-options.ts'
-import { hasHistory, IdKeepingSender, noticingIds, refusingPendingErasures } from './records/indexed-copy.ts'
 import { InputBytes } from './records/input-bytes.ts'
-import { checkRecordArguments } from './records/input-mistakes.ts'
 import {
+  checkRecordArguments,
   headerWarnings,
   type InputFlags,
   type InputOptions,
   parseInputFlags,
-  withInputOptions,
-} from './records/input-options.ts'
-import { LineSelection } from './records/line-selection.ts'
-import { parseLinesOption, type WantedLines } from './records/lines-option.ts'
+} from './records/input-checks.ts'
+import {
+  hasNewHistory,
+  historyOf,
+  LineSelection,
+  parseLinesOption,
+  type WantedLines,
+} from './records/line-selection.ts'
 import { readInput } from './records/produce-input.ts'
 import { ProduceRun } from './records/produce-run.ts'
+import {
+  INPUT_FORMAT_ADVICE,
+  keyProperties,
+  NO_SCHEMAS,
+  parseTokenOption,
+  RECORD_SPELLINGS,
+} from './records/record-options.ts'
 import type { InputRecords } from './records/record-reader.ts'
-import { PRODUCE_SPELLINGS, RECORD_SPELLINGS } from './records/record-spellings.ts'
-import { ConsistencyTokenBuilder, parseTokenOption } from './records/tokens.ts'
-import { hasNewHistory, historyOf } from './records/topic-history.ts'
+import {
+  hasHistory,
+  IdKeepingSender,
+  noticingIds,
+  type Placement,
+  placedInCopy,
+  refusingPendingErasures,
+} from './records/topic-copy.ts'
 import { UnknownRecords } from './records/unknown-records.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
-import { CONNECTION_SPELLINGS, withSpellings } from './terminal/spellings.ts'
+import { collectRepeatedOption } from './terminal/repeated-options.ts'
+import {
+  CONNECTION_SPELLINGS,
+  clientProperties,
+  PROPERTY_FLAGS,
+  type Spellings,
+  withSpellings,
+} from './terminal/spellings.ts'
 import { printToStderr, type Terminal, UsageError, wallMs } from './terminal/terminal.ts'
 import {
+  ABSOLUTE_TIME_FORMATS_HELP,
   COMPRESSION_OPTION,
+  checkTimerId,
   parseAcks,
   parseCompression,
   parseId,
+  parseInteger,
   parseQuantity,
+  parseTime,
 } from './terminal/text-options.ts'
 
 const APPEND_TIMEOUT_DEFAULT_MS = 120_000
 
-interface ProduceOptions extends CommonOptions, InputFlags, DelayFlags, AppendFlags {
+interface ProduceOptions extends CommonOptions, InputFlags {
   readonly acks: string
   readonly compression: string
   readonly partition?: string
   readonly deliveryTimeout?: string
   readonly dependsOn?: string
   readonly printToken?: boolean
+  readonly delay?: string
+  readonly at?: string
+  readonly timerId?: string
+  readonly id?: string
+  readonly keepIds?: boolean
+  readonly ifVersion?: string
+  readonly ifAbsent?: boolean
+  readonly ifEndOffset?: string
 }
 
 export function addProduceCommand(command: Command, run: RunAction): void {
@@ -86,6 +122,40 @@ export function addProduceCommand(command: Command, run: RunAction): void {
   withSpellings(command, CONNECTION_SPELLINGS, RECORD_SPELLINGS, PRODUCE_SPELLINGS)
 }
 
+function withInputOptions(command: Command): Command {
+  return command
+    .option('-f, --file <file>', 'read this file instead of standard input; gzip is decompressed')
+    .option(
+      '--input <form>',
+      'what a record is: text, a line; csv, a row, stored as a JSON object; objects, a JSON line or an element of a JSON array; json, a record as "consume --json" prints it; bytes, a line with every byte kept; whole, the whole input (default: csv for a .csv or .tsv file, objects for a .json, .jsonl or .ndjson file, otherwise lines)',
+    )
+    .option('-k, --key <text>', 'the key of all records')
+    .option('-K, --key-separator <text>', 'the separator between key and value; a line without it has no key')
+    .option('--key-field <name>', 'the CSV column or JSON field that has the key, such as id or user.id')
+    .option(
+      '--timestamp-field <name>',
+      'the CSV column or JSON field that has the timestamp, as an ISO time (local without a zone) or as seconds or milliseconds since 1970',
+    )
+    .option(
+      '-H, --header <name=value>',
+      'a header of all records; may be repeated',
+      collectRepeatedOption,
+      [],
+    )
+    .option(
+      '-Z, --null',
+      'send null for an empty key or value; a null value deletes a key of a compacted topic',
+    )
+    .option(
+      '--delimiter <text>',
+      'the separator between records; supports the escapes \\n \\t \\r \\0 \\xHH (default: \\n)',
+    )
+    .option(
+      '--lines <ranges>',
+      'send only the records that begin on these lines, such as 7,19-21,5001-; a run that fails prints the value that continues it',
+    )
+}
+
 function withDeliveryOptions(command: Command): Command {
   return command
     .option(
@@ -106,6 +176,80 @@ function withDeliveryOptions(command: Command): Command {
       '--depends-on <token>',
       'a consistency token for the records that these depend on; "consume --causal" prints those first',
     )
+}
+
+/**
+ * The flags that send the whole input as one append. An id makes it safe to repeat, and a condition makes it depend on the key's version or
+ * the partition's end offset.
+ */
+function withAppendOptions(command: Command): Command {
+  return command
+    .option(
+      '--id <id>',
+      'store the input only if the log has no append with this key and id; with an id or a condition, all records need the same key, all or none are stored, and the new version is printed',
+    )
+    .option(
+      '--keep-ids',
+      'with --input json and an indexed topic: remember the id of each copied record that has one; such records get new timestamps',
+    )
+    .option(
+      '--if-version <version>',
+      'store the input only if its key has this version (see "get --json"); otherwise exit with 3',
+    )
+    .option('--if-absent', 'store the input only if its key has no value; otherwise exit with 3')
+    .option(
+      '--if-end-offset <offset>',
+      'store the input only if its partition ends at this offset; otherwise exit with 3',
+    )
+}
+
+const PRODUCER_PROPERTIES = clientProperties({
+  'acks, request.required.acks': { option: '--acks' },
+  'compression.codec, compression.type': { option: '--compression' },
+  'message.timeout.ms, delivery.timeout.ms': { option: '--delivery-timeout' },
+  'enable.idempotence': {
+    values: { true: { '--acks': 'all' } },
+    otherwise: 'there is no option for it; the producer is idempotent unless --acks is 0 or 1',
+  },
+  partitioner: {
+    values: { murmur2_random: {} },
+    otherwise: 'keys are always hashed with murmur2; --partition chooses a partition',
+  },
+  'transactional.id': { otherwise: 'there is no option for transactions; they need the client library' },
+})
+
+const PRODUCE_SPELLINGS: Spellings = {
+  aliases: {
+    '--tombstone': '--null',
+    '--compression-codec': '--compression',
+    '--request-required-acks': '--acks',
+  },
+  ignored: ['-P'],
+  translated: {
+    [PROPERTY_FLAGS]: PRODUCER_PROPERTIES,
+    '--producer-property, --command-property <name=value>': PRODUCER_PROPERTIES,
+    '--property, --reader-property <name=value>': keyProperties(
+      'parse.key',
+      'use --key-separator, --header, --null or --input json',
+    ),
+    // In kcat, -l takes no value and the file is an argument, so another option may stand between them.
+    '-l <file>': ([file, ...others]) => {
+      if (file!.startsWith('-') || others.length > 0) throw new UsageError('-l: use --file <file>')
+      return { '--file': file!, '--input': 'bytes' }
+    },
+  },
+  refused: {
+    '-C, -G': 'use "vltava consume"',
+    '--format': INPUT_FORMAT_ADVICE,
+    '-J': 'use --input json to read JSON records, or --json to print the summary as JSON',
+    '-o, --output-format': 'the command prints only a summary; --json prints it as JSON',
+    '-c': 'use --lines, as in --lines 1-10',
+    '-T': 'there is no such option; copy the input with "tee"',
+    '--allow-auto-topic-creation':
+      'create the topic first, with "vltava topic create <topic> --if-not-exists"',
+    '--schema-id, --schema-key-id, --schema-type, --schema-key-type': NO_SCHEMAS,
+    '--sync, --batch-size, --timeout, --max-message-bytes': 'there is no such option',
+  },
 }
 
 interface ParsedOptions {
@@ -138,7 +282,7 @@ function parseProduceOptions(options: ProduceOptions): ParsedOptions {
       '--print-token needs offsets, which delayed records get only when they are published',
     )
   const compression = parseCompression(options.compression)
-  const append = parseAppendFlags(options, { acks, compression })
+  const append = parseAppendFlags(options, acks)
   if (input.timestampField !== undefined && (append ?? delayed) !== null)
     throw new UsageError(
       'a record with an id, a condition or a delay gets a new timestamp; leave out --timestamp-field',
@@ -166,6 +310,75 @@ function parseProduceOptions(options: ProduceOptions): ParsedOptions {
             min: 100,
             max: append === null ? 86_400_000 : APPEND_TIMEOUT_MAX_MS,
           }),
+  }
+}
+
+/** @returns null for records that are published at once */
+function parseDelayFlags({ delay, at, timerId }: ProduceOptions, nowMs: number): Delayed | null {
+  if (delay !== undefined && at !== undefined) throw new UsageError('give --delay or --at, not both')
+  if (timerId !== undefined) checkTimerId(timerId)
+  if (delay !== undefined) return { delay: parseDelay(delay), timerId }
+  if (at !== undefined) return { at: parseAt(at, nowMs), timerId }
+  if (timerId !== undefined) throw new UsageError('--timer-id needs --delay or --at')
+  return null
+}
+
+/** Requires a unit, because a plain number could be meant as seconds. */
+function parseDelay(text: string): number {
+  const delayMs = parseDurationMs(text)
+  if (delayMs !== null && delayMs <= TIMER_DELAY_MAX_MS) return delayMs
+  throw new UsageError(
+    `--delay: must be ${DURATION_FORMS}, at most ${duration(TIMER_DELAY_MAX_MS)}, got ${JSON.stringify(text)}`,
+  )
+}
+
+function parseAt(given: string, nowMs: number): number {
+  const text = given.replace(/^@/, '')
+  const got = `got ${JSON.stringify(given)}`
+  // Other commands read a duration as a time ago, which would publish the records at once.
+  if (parseDurationMs(text) !== null)
+    throw new UsageError(`--at: must be a point in time, ${got}; for a length of time, use --delay`)
+  const dueMs = parseTime(text, nowMs)
+  if (dueMs === null) throw new UsageError(`--at: must be ${ABSOLUTE_TIME_FORMATS_HELP}, ${got}`)
+  if (dueMs - nowMs > TIMER_DELAY_MAX_MS)
+    throw new UsageError(`--at: may be at most ${duration(TIMER_DELAY_MAX_MS)} ahead, ${got}`)
+  return dueMs
+}
+
+/** Returns null for a plain produce. */
+function parseAppendFlags(flags: ProduceOptions, acks: 'all' | 1 | 0): AppendOptions | null {
+  const { id, ifVersion, ifAbsent, ifEndOffset } = flags
+  const conditions = [ifVersion, ifAbsent, ifEndOffset].filter((flag) => flag !== undefined)
+  if (id === undefined && conditions.length === 0) return null
+  if (conditions.length > 1)
+    throw new UsageError('use only one of --if-version, --if-absent and --if-end-offset')
+  if (acks !== 'all') throw new UsageError('an id or a condition needs --acks all')
+  if (flags.compression !== 'none')
+    throw new UsageError('records with an id or a condition are sent uncompressed; leave out --compression')
+  if (flags.delay !== undefined || flags.at !== undefined)
+    throw new UsageError('a delayed record takes no id or condition; leave out --delay and --at')
+  if (id !== undefined && (id === '' || Buffer.byteLength(id) > ID_MAX_BYTES))
+    throw new UsageError(`--id: must have 1 to ${ID_MAX_BYTES} bytes, got ${Buffer.byteLength(id)}`)
+  return { ...(id !== undefined && { id }), ...parseCondition(flags) }
+}
+
+function parseCondition({ ifVersion, ifAbsent, ifEndOffset }: ProduceOptions): AppendOptions {
+  if (ifEndOffset !== undefined)
+    return {
+      ifEndOffset: parseInteger(ifEndOffset, {
+        option: '--if-end-offset',
+        min: 0,
+        max: Number.MAX_SAFE_INTEGER,
+      }),
+    }
+  if (ifVersion === undefined) return ifAbsent === true ? { ifVersion: null } : {}
+  try {
+    parseVersion(ifVersion)
+    return { ifVersion }
+  } catch (error) {
+    throw new UsageError(
+      `--if-version: ${toVltavaError(error).message} For a key without a value, use --if-absent.`,
+    )
   }
 }
 
@@ -264,7 +477,7 @@ async function send(client: Client, sending: Sending): Promise<number> {
     idSender,
     verb: acks === 0 ? 'sent' : 'acknowledged',
     isJson,
-    tokenBuilder: options.printToken === true ? new ConsistencyTokenBuilder() : undefined,
+    printsToken: options.printToken,
   })
   const isInCopy = async (key: Uint8Array): Promise<boolean> => {
     await idSender?.flush()

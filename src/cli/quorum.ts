@@ -3,15 +3,17 @@
 import type { Command } from 'commander'
 import type { QuorumDescription, QuorumMember } from '../client/admin/quorum-admin.ts'
 import { NON_VOTER_REASONS } from '../model/non-voter-states.ts'
-import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import {
+  type CommonOptions,
+  REQUEST_TIMEOUT_MS,
+  withClient,
+  withConnectionOptions,
+} from './terminal/client-options.ts'
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { formatColumns, formatCount, formatSeconds } from './terminal/output.ts'
 import { printJson, printToStderr, type Terminal } from './terminal/terminal.ts'
 import { parseId } from './terminal/text-options.ts'
-
-/** Request timeout; shorter than the client's default because the command is interactive. */
-const REQUEST_TIMEOUT_MS = 15_000
 
 interface VoterCommandOptions extends CommonOptions {
   readonly directory?: string
@@ -92,12 +94,8 @@ async function changeVoter(
   terminal: Terminal,
 ): Promise<void> {
   const nodeId = parseId(node, '<node>')
-  const { directory } = options
-  const request = {
-    nodeId,
-    timeoutMs: REQUEST_TIMEOUT_MS,
-    ...(directory === undefined ? {} : { directoryId: directory }),
-  }
+  const { directory: directoryId } = options
+  const request = { nodeId, timeoutMs: REQUEST_TIMEOUT_MS, ...(directoryId !== undefined && { directoryId }) }
   const voters = await withClient(options, terminal, ({ admin: { quorum } }) =>
     kind === 'add' ? quorum.addVoter(request) : quorum.removeVoter(request),
   )

@@ -134,7 +134,7 @@ async function serve(options: ServeOptions, terminal: Terminal): Promise<number>
   const file = path.trim() === '' ? null : await readConfigFile(expandTilde(path, '--config'))
   const sources = { flags: settingsFromFlags(options), environment: terminal.env, file }
   try {
-    return await runNode(sources, terminal, { whenStopping, isLocalCluster: options.launchId !== undefined })
+    return await runNode(sources, whenStopping, options.launchId !== undefined, terminal)
   } catch (error) {
     throw withFileLocation(toStorageError(error), sources)
   }
@@ -142,11 +142,9 @@ async function serve(options: ServeOptions, terminal: Terminal): Promise<number>
 
 async function runNode(
   sources: ConfigSources,
+  whenStopping: () => Promise<void>,
+  isLocalCluster: boolean,
   terminal: Terminal,
-  {
-    whenStopping,
-    isLocalCluster,
-  }: { readonly whenStopping: () => Promise<void>; readonly isLocalCluster: boolean },
 ): Promise<number> {
   const config = readConfig(sources)
   const log = createLogger(config.texts['log.level'] ?? 'info').child({ nodeId: config.integers['node.id'] })

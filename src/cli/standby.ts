@@ -5,14 +5,16 @@ import { printableLine } from '../base/printable.ts'
 import type { StandbyDescription } from '../client/admin/standby-admin.ts'
 import type { NodeId } from '../model/ids.ts'
 import { nodesText, recoveryLossText } from '../model/standby/standby-text.ts'
-import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import {
+  type CommonOptions,
+  REQUEST_TIMEOUT_MS,
+  withClient,
+  withConnectionOptions,
+} from './terminal/client-options.ts'
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { printJson, printToStderr, type Terminal } from './terminal/terminal.ts'
 import { parseId, parseNodeIds } from './terminal/text-options.ts'
-
-/** Request timeout; shorter than the client's default because the command is interactive. */
-const REQUEST_TIMEOUT_MS = 15_000
 
 type StandbyChange = 'remove' | 'promote'
 

@@ -18,7 +18,7 @@ import {
 } from './terminal/client-options.ts'
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
-import { confirmNothingHidden } from './terminal/incomplete-lists.ts'
+import { confirmNothingHidden } from './terminal/listings.ts'
 import { formatColumns, jsonLine, plural, table } from './terminal/output.ts'
 import { EXIT, printToStderr, type Terminal, UsageError } from './terminal/terminal.ts'
 import { parseInteger, parseOptionalInteger, parsePartitionName } from './terminal/text-options.ts'

@@ -2,7 +2,6 @@
 // `vltava chaos run` writes.
 
 import { createReadStream } from 'node:fs'
-import type { Readable } from 'node:stream'
 import type { Command } from 'commander'
 import { printable, printableLine } from '../base/printable.ts'
 import { splitList } from '../base/text-list.ts'
@@ -19,7 +18,7 @@ import {
 } from '../core/history-checker/check-history.ts'
 import { type HistoryFile, HistoryParser } from '../core/history-checker/history-file.ts'
 import { VltavaError } from '../model/errors.ts'
-import { stripBom } from './terminal/bom-text.ts'
+import { stripBom } from './records/input-text.ts'
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { formatColumns, formatCount, formatSeconds, type Paint, painter, plural } from './terminal/output.ts'
@@ -64,8 +63,7 @@ async function verify(path: string, options: VerifyOptions, terminal: Terminal):
     wwEdges: options.wwEdges === true,
     ...(options.finalLagMs === undefined ? {} : { finalLagMaxMs: parseFinalLagMs(options.finalLagMs) }),
   }
-  const source = path === '-' ? terminal.stdin : createReadStream(path)
-  const file = await readHistory(source, { path, allowTornTail: options.allowTornTail === true, terminal })
+  const file = await readHistory(path, options, terminal)
   const checked = checkHistory(file.events, rules)
   const text =
     options.json === true
@@ -92,17 +90,17 @@ function parseFinalLagMs(text: string): number {
 }
 
 async function readHistory(
-  source: Readable,
-  options: { readonly path: string; readonly allowTornTail: boolean; readonly terminal: Terminal },
+  path: string,
+  { allowTornTail = false }: VerifyOptions,
+  terminal: Terminal,
 ): Promise<HistoryFile> {
-  const { path, allowTornTail, terminal } = options
+  const source = path === '-' ? terminal.stdin : createReadStream(path)
   const parser = new HistoryParser({ allowTornTail })
   const decoder = new TextDecoder()
   terminal.interrupted.addEventListener('abort', () => source.destroy(), { once: true })
   try {
     // Ignore input that ends mid-character: the history parser handles a truncated last line.
-    const text = stripBom(source, { convertCrlf: false, onBom: () => {}, onTruncated: () => {} })
-    for await (const chunk of text) parser.push(decoder.decode(chunk, { stream: true }))
+    for await (const chunk of stripBom(source)) parser.push(decoder.decode(chunk, { stream: true }))
   } catch (thrown) {
     // Report unreadable input as a usage error, because exit code 1 means that the history has violations.
     if (thrown instanceof VltavaError && thrown.code === 'INVALID_RECORD')

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { parseReassignments, parseThrottleOption, reassignmentRow } from '../../src/cli/reassign.ts'
+import { parseReassignments, parseThrottleOption, reassignmentRow } from '../../src/cli/partition.ts'
 import { noteOtherThrottles, obstaclePrinter, parseThrottle } from '../../src/cli/terminal/move-options.ts'
 
 describe('the moves that partition reassign asks for', () => {

@@ -1,6 +1,6 @@
 // The steps against a broker that needs TLS, a login and a rule. The user has only the rules of kafka-acls --producer --consumer.
 import assert from 'node:assert/strict'
-import { parseAcls } from '../../src/cli/security/acl-options.ts'
+import { parseAcls } from '../../src/cli/security/acl.ts'
 import { aclKey } from '../../src/model/acls.ts'
 import type { SaslLogin } from './driver.ts'
 import { keyedRecords } from './records.ts'

@@ -1,6 +1,6 @@
 // A client writes transactions of its own. Then it reads logs that are hard for read_committed, which are written request by request.
 import assert from 'node:assert/strict'
-import { committedBatches } from '../../src/cli/kafka-client/committed-records.ts'
+import { committedBatches } from '../../src/cli/kafka-client/partition-logs.ts'
 import { findCoordinatorApi } from '../../src/formats/kafka-wire/apis/classic-groups.ts'
 import { offsetCommitApi } from '../../src/formats/kafka-wire/apis/group-offsets.ts'
 import { describeTransactionsApi } from '../../src/formats/kafka-wire/apis/transaction-admin.ts'

@@ -1,6 +1,6 @@
 import { expect } from 'vitest'
 import { until } from '../../benchmarks/until.ts'
-import { clusterStatus } from '../../src/cli/cluster/status.ts'
+import { clusterStatus } from '../../src/cli/cluster/local-commands.ts'
 import type { LocalCluster } from '../../src/cli/local/local-cluster.ts'
 import type { Client } from '../../src/client/client.ts'
 import { createClient } from '../../src/client/node.ts'

@@ -4,9 +4,8 @@
 import { configUnit } from '../../client/common/config-text.ts'
 import type { Acl } from '../../model/acls.ts'
 import { isByteRate, type Quota } from '../../model/quotas.ts'
-import { splitCommas } from '../security/acl-options.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
-import { parseChoice } from '../terminal/text-options.ts'
+import { parseChoice, splitCommas } from '../terminal/text-options.ts'
 
 /** The top-level keys of the file. */
 export const SECTIONS = ['brokerSettings', 'topics', 'groups', 'acls', 'quotas'] as const

@@ -29,7 +29,7 @@ import {
 } from '../../model/quotas.ts'
 import { topicNameValidationError } from '../../model/topic-name.ts'
 import { decodeYaml, REPLACEMENT_CHARACTER } from '../../server/yaml-syntax.ts'
-import { readQuotaValue } from '../security/quota-value.ts'
+import { readQuotaValue } from '../security/quota.ts'
 import { parseInteger } from '../terminal/text-options.ts'
 import {
   type DesiredConfigs,

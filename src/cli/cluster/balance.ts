@@ -1,9 +1,9 @@
 // vltava cluster balance: spreads replicas and preferred leaders evenly over the brokers.
 import type { Command } from 'commander'
+import type { Admin } from '../../client/admin/admin.ts'
 import type { BalanceProgress, BalanceResult } from '../../client/admin/balance/balance-cluster.ts'
 import { type BalancePlan, copiedReplicas } from '../../client/admin/balance/balance-plan.ts'
 import type { StuckPartition } from '../../client/admin/drain-plan.ts'
-import type { Client } from '../../client/client.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
@@ -61,7 +61,7 @@ async function balance(options: BalanceOptions, terminal: Terminal): Promise<num
   const result = await withClient(
     options,
     terminal,
-    (client) => runBalance(client, { movesMax, throttleBytesPerSecond, isJson }, terminal),
+    ({ admin }) => runBalance(admin, { movesMax, throttleBytesPerSecond }, isJson, terminal),
     // After Ctrl-C, the client still has to cancel the moves.
     { closesOnInterrupt: false },
   )
@@ -93,15 +93,11 @@ function showPlan(plan: BalancePlan, isJson: boolean, terminal: Terminal): numbe
 }
 
 async function runBalance(
-  { admin }: Client,
-  wanted: {
-    readonly movesMax: number
-    readonly throttleBytesPerSecond: number | null
-    readonly isJson: boolean
-  },
+  admin: Admin,
+  limits: { readonly movesMax: number; readonly throttleBytesPerSecond: number | null },
+  isJson: boolean,
   terminal: Terminal,
 ): Promise<BalanceResult> {
-  const { isJson, ...limits } = wanted
   await noteBrokerThrottle(admin, terminal)
   noteOtherThrottles(await admin.listReassignments(), limits.throttleBytesPerSecond, terminal)
   let latest: BalanceProgress | null = null
@@ -130,7 +126,7 @@ async function runBalance(
 }
 
 /** Says what an interrupted or failed run has left behind, after checking the cluster for reassignments. */
-async function describeStop(admin: Client['admin']): Promise<string> {
+async function describeStop(admin: Admin): Promise<string> {
   const isClean = await admin.listReassignments({ timeoutMs: 3_000 }).then(
     (ongoing) => ongoing.length === 0,
     () => false,

@@ -109,7 +109,7 @@ async function health(options: HealthOptions, terminal: Terminal): Promise<numbe
 }
 
 /** Prints the result of a health check, and returns the exit code. */
-export function reportHealth(found: ClusterHealth, options: CommonOptions, terminal: Terminal): number {
+function reportHealth(found: ClusterHealth, options: CommonOptions, terminal: Terminal): number {
   if (options.json === true) printJson(terminal, found)
   else terminal.stdout.write(formatHealth(found, clusterArguments(options), terminal))
   return EXIT_CODES[found.status]
@@ -153,14 +153,8 @@ function formatHealth(health: ClusterHealth, commandSuffix: string, terminal: Te
   ].join('\n')
 }
 
-function summaryRows({
-  clusterId,
-  quorum,
-  brokers,
-  standbys = [],
-  partitions,
-  groups,
-}: ClusterHealth): readonly (readonly string[])[] {
+function summaryRows(health: ClusterHealth): readonly (readonly string[])[] {
+  const { clusterId, quorum, brokers, standbys = [], partitions, groups } = health
   const counts = (total: number, parts: Readonly<Record<string, number>>): string =>
     [
       formatCount(total),
@@ -189,14 +183,8 @@ function summaryRows({
   ]
 }
 
-function brokerRow({
-  id,
-  state,
-  software,
-  diskBytes,
-  diskFreeBytes,
-  url,
-}: BrokerHealth): readonly (string | null)[] {
+function brokerRow(broker: BrokerHealth): readonly (string | null)[] {
+  const { id, state, software, diskBytes, diskFreeBytes, url } = broker
   const disk =
     diskBytes === null || diskFreeBytes === null
       ? null

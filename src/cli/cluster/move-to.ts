@@ -19,9 +19,8 @@ import { parseNodeIds } from '../terminal/text-options.ts'
 const REPORT_INTERVAL_MS = 5_000
 
 export function addMoveToCommand(cluster: Command, run: RunAction): void {
-  withConnectionOptions(
-    cluster.command('move-to').argument('<nodes...>', 'the ids of the nodes that take over, such as 1,2,3'),
-  )
+  withConnectionOptions(cluster.command('move-to'))
+    .argument('<nodes...>', 'the ids of the nodes that take over, such as 1,2,3')
     .description(
       'move all replicas, leaders and votes to these nodes, and make the other nodes standbys; can be interrupted and repeated',
     )
@@ -82,12 +81,12 @@ function barText({ partitions, partitionsMoved }: MoveProgress): string {
   return `${bar}  ${formatCount(partitionsMoved)} of ${plural(partitions, 'partition')}`
 }
 
-export function statusText({ partitions, partitionsMoved, waitingFor }: MoveProgress): string {
+function statusText({ partitions, partitionsMoved, waitingFor }: MoveProgress): string {
   const moved = `Moved ${formatCount(partitionsMoved)} of ${plural(partitions, 'partition')}.`
   return waitingFor === null ? moved : `${moved} Waiting: ${printableLine(waitingFor)}`
 }
 
-export function stopText({ stage }: MoveProgress, nodeIds: readonly NodeId[]): string {
+function stopText({ stage }: MoveProgress, nodeIds: readonly NodeId[]): string {
   if (stage === 'points')
     return 'The cluster has moved. "vltava standby status" shows when the former nodes have their points.'
   const cost =
@@ -97,7 +96,7 @@ export function stopText({ stage }: MoveProgress, nodeIds: readonly NodeId[]): s
   return `The move is not finished, and the cluster keeps serving. Run "vltava cluster move-to ${nodeIds.join(',')}" again to continue.${cost}`
 }
 
-export function resultText(nodeIds: readonly NodeId[], standbys: readonly NodeId[]): string {
+function resultText(nodeIds: readonly NodeId[], standbys: readonly NodeId[]): string {
   const copies =
     nodeIds.length < 3 ? ` A partition has at most ${plural(nodeIds.length, 'replica')} there.` : ''
   const others =

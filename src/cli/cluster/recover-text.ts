@@ -9,11 +9,11 @@ import type {
   PartitionOutcome,
   TopicAssessment,
 } from '../../core/metadata/recovery/assess-survivor.ts'
+import type { CopyComparison } from '../../core/metadata/recovery/compare-copies.ts'
+import type { NodeId } from '../../model/ids.ts'
 import type { JoinReport } from '../../server/recovery/join-recovered-cluster.ts'
-import type { RecoveryReport } from '../../server/recovery/recover-directory.ts'
+import type { RecoveryReport, StandbyRecovery } from '../../server/recovery/recover-directory.ts'
 import { formatCount, plural, table } from '../terminal/output.ts'
-import { copiesText, objectionsText } from './recover-copies-text.ts'
-import { standbyPlanText, wayBackSteps } from './recover-standby-text.ts'
 
 const OUTCOMES: Readonly<Record<PartitionOutcome, { readonly label: string; readonly effect: string }>> = {
   'in-sync': {
@@ -222,4 +222,117 @@ function paragraphs(texts: readonly string[]): string {
     .filter((text) => text !== '')
     .map((text) => text.trimEnd())
     .join('\n\n')
+}
+
+type Compared = Exclude<CopyComparison, { verdict: 'unknown' | 'diverged' }>
+
+/** A recovery makes one node's data the cluster's data, so this warns if another node would keep more records. */
+function copiesText({ otherCopies, sumOfLogEnds }: RecoveryReport): string {
+  const own = `The ends of the logs that a recovery here keeps add up to ${formatCount(sumOfLogEnds)}.`
+  const lines = otherCopies.map((copy) => {
+    if (copy.verdict === 'unknown') return `${nameOf(copy)} was NOT compared: ${copy.reason}.`
+    return copy.verdict === 'diverged' ? divergenceText(copy) : comparisonText(copy)
+  })
+  const advice = otherCopies.some(({ verdict }) => verdict === 'unknown')
+    ? [
+        'If a controller or a standby that was not compared still has its disk, stop it and run this preview there. The higher sum keeps more.',
+      ]
+    : []
+  return [own, ...lines, ...advice].join('\n')
+}
+
+/** The objections are the reasons to refuse the recovery unless `--force` is given. */
+function objectionsText({ objections, isForced }: RecoveryReport): string {
+  return objections
+    .map(({ cause, remedy, ifForced }) =>
+      isForced
+        ? `WARNING: --force overrides this refusal: ${cause} ${ifForced}`
+        : `WARNING: --yes will be refused. ${cause} ${remedy}`,
+    )
+    .join('\n')
+}
+
+function comparisonText(copy: Compared): string {
+  const { nodeId, verdict, offsetsOnlyThere, offsetsOnlyHere, isRecoverable, pointAtMs } = copy
+  const name = `${nameOf(copy)}${pointAtMs === null ? '' : `, with its point from ${utcText(pointAtMs)},`}`
+  const beyond =
+    pointAtMs === null ? '' : ' Its records beyond the point were not compared; `--latest` keeps those there.'
+  if (verdict === 'no-better') return `${name} has no record that this node lacks.${beyond}`
+  const more = `${plural(offsetsOnlyThere, 'offset')} that this node lacks`
+  if (!isRecoverable)
+    return `WARNING: ${name} has ${more}. It has no metadata, so recover a voter with --keep-brokers ${nodeId} to keep them.`
+  if (verdict === 'mixed')
+    return (
+      `WARNING: ${name} has ${more}, and lacks ${formatCount(offsetsOnlyHere)} that this node has.` +
+      (copy.isStandby
+        ? ''
+        : ` A recovery on a voter can keep the longer logs of other brokers with --keep-brokers.`)
+    )
+  return `WARNING: ${name} is a BETTER copy: it has ${offsetsOnlyThere > 0 ? more : 'later metadata'}. Recover node ${nodeId} instead.${beyond}`
+}
+
+function divergenceText(copy: CopyComparison): string {
+  return (
+    `WARNING: ${nameOf(copy)} and this node have DIFFERENT histories, as after a start on an old snapshot or an unclean election. The standby ` +
+    'has what was acknowledged before that, and the other node has what it has taken since. A recovery keeps only one of the two.'
+  )
+}
+
+function nameOf({ nodeId, isStandby }: CopyComparison): string {
+  return `${isStandby ? 'Standby' : 'Node'} ${nodeId}`
+}
+
+/** The table of discarded offsets shows at most this many partitions. `--json` lists all of them. */
+const ROWS_MAX = 50
+
+/** The recovery of a standby cuts every log back to the standby's point, unless `--latest` is given. This says what that discards. */
+function standbyPlanText({ pointAtMs, losses, droppedTopics }: StandbyRecovery): string {
+  if (pointAtMs === null)
+    return 'WARNING: --latest ignores the consistent point. A transaction may be incomplete or hang, and groups and queues may skip records.'
+  const ahead = losses.filter(({ unusedObjectsEnd }) => unusedObjectsEnd !== null)
+  return [
+    `The consistent point is from ${utcText(pointAtMs)}. Whatever was acknowledged before then is kept, and each transaction is whole or absent.`,
+    'Erasures and deletions of records after the point are UNDONE, so repeat them after the recovery.',
+    discardedText(losses),
+    ...ahead.map(
+      ({ topic, partition, unusedObjectsEnd }) =>
+        `The objects of ${topic}/${partition} reach beyond the point, to offset ${unusedObjectsEnd}. The later ones stay in the store, unused.`,
+    ),
+    ...(droppedTopics.length === 0
+      ? []
+      : [
+          `These topics were restored after the point, and are left out; restore them again: ${droppedTopics.join(', ')}.`,
+        ]),
+  ].join('\n')
+}
+
+/** The steps that lead from the recovered standby `nodeId` back to the cluster's former nodes. */
+function wayBackSteps(
+  nodeId: NodeId,
+  { formerNodes, formerVoters, otherStandbys }: StandbyRecovery,
+): string[] {
+  const brokers = formerNodes.filter((id) => !formerVoters.includes(id))
+  const grow = `Start the old brokers without a vote (${brokers.join(', ')}) on empty data directories, and run \`vltava cluster balance\`.`
+  const others = `Start the other standbys (${otherStandbys.join(', ')}) again on their data, with this release. They rejoin by themselves.`
+  return [
+    ...(otherStandbys.length === 0 ? [] : [others]),
+    `Every record has one copy now. When the old nodes can return, run \`vltava standby add ${formerVoters.join(' ')}\`, and start them on their data, with this release. They rejoin as standbys, for which each needs the roles broker and controller. A node that has lost its disk, or whose disk is older than this standby, needs node ${nodeId} in its --peers.`,
+    'Wait until `vltava standby status` shows a point for each of them.',
+    `Go back with \`vltava cluster move-to ${formerVoters.join(',')}\`.`,
+    ...(brokers.length === 0 ? [] : [grow]),
+  ]
+}
+
+function discardedText(losses: StandbyRecovery['losses']): string {
+  const rows = losses
+    .filter(({ discardedOffsets }) => discardedOffsets > 0)
+    .sort((a, b) => b.discardedOffsets - a.discardedOffsets)
+  if (rows.length === 0) return 'This node has no records beyond the point.'
+  const total = rows.reduce((sum, { discardedOffsets }) => sum + discardedOffsets, 0)
+  const shown = rows.slice(0, ROWS_MAX).map((row) => [row.topic, row.partition, row.discardedOffsets])
+  return [
+    `This node has ${plural(total, 'offset')} beyond the point, which are DISCARDED. To keep a copy, copy the directory first.`,
+    table('TOPIC PARTITION DISCARDED', shown).trimEnd(),
+    ...(rows.length > ROWS_MAX ? [`... and ${plural(rows.length - ROWS_MAX, 'more partition')}`] : []),
+  ].join('\n')
 }

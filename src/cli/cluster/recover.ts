@@ -6,17 +6,21 @@ import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { silentLog } from '../../base/log.ts'
 import { printable } from '../../base/printable.ts'
+import { ClientLogin } from '../../client/cluster/client-login.ts'
+import { resolveTls as resolveClientTls } from '../../client/common/client-options.ts'
 import { fileErrorCodeOf } from '../../io/storage/files/file-system.ts'
 import { expandTilde } from '../../server/config.ts'
-import { createNodeEnvironment } from '../../server/node-environment.ts'
+import { createNodeEnvironment, type Environment } from '../../server/node-environment.ts'
 import { objectionError } from '../../server/recovery/objections.ts'
-import type { FindRunningNodes } from '../../server/recovery/other-nodes.ts'
+import type { Asker, FindRunningNodes } from '../../server/recovery/other-nodes.ts'
 import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import {
   type AuthOptions,
   addAuthOptions,
   addTlsOptions,
+  resolveAuth,
+  resolveTls,
   type TlsOptions,
 } from '../terminal/security-options.ts'
 import { EXIT, printJson, type Terminal, UsageError, write } from '../terminal/terminal.ts'
@@ -101,7 +105,6 @@ async function recover(options: RecoverCommandOptions, terminal: Terminal): Prom
   const { recoverDirectory } = await import('../../server/recovery/recover-directory.ts')
   const { findRunningNodes } = await import('../../server/recovery/other-nodes.ts')
   const { latest, force } = options
-  const { resolveAsker } = await import('./recover-asker.ts')
   const asker = await resolveAsker(environment, options, terminal)
   let running: ReturnType<FindRunningNodes> | undefined
   const findOnce: FindRunningNodes = (...cluster) => (running ??= findRunningNodes(asker, ...cluster))
@@ -158,4 +161,23 @@ function explainFileError(error: unknown): never {
   throw new UsageError(
     `${(error as Error).message}; give the data directory, with free space and write access, and run the command as the user of the node`,
   )
+}
+
+const LOGIN_TIMEOUT_MS = 3_000
+/**
+ * Passed to `resolveTls` in place of a bootstrap address. It matches no local cluster, because the CA of a local cluster in the current
+ * directory must not be trusted for the addresses of another cluster.
+ */
+const NO_LOCAL_ADDRESS = 'unknown'
+
+/** What the connections to the nodes that still run need. Their addresses come from the stopped node's metadata. */
+async function resolveAsker(
+  environment: Environment,
+  options: AuthOptions & TlsOptions,
+  terminal: Terminal,
+): Promise<Asker> {
+  const { isRequired, credentials } = resolveClientTls(await resolveTls(options, terminal, NO_LOCAL_ADDRESS))
+  const auth = await resolveAuth(options, terminal)
+  const login = auth && new ClientLogin(auth, { environment, timeoutMs: LOGIN_TIMEOUT_MS })
+  return { ...environment, tls: isRequired === true ? credentials : undefined, prepareLogIn: login?.prepare }
 }

@@ -7,7 +7,7 @@ export type Shell = (typeof SHELLS)[number]
 /** Stands for text that only the shell could work out, such as the output of `$(...)`. No real argument can contain it. */
 export const UNKNOWN_TEXT = '\0'
 
-export interface SplitLine {
+interface SplitLine {
   /** The words before the last one, without redirections. */
   readonly words: readonly string[]
   /** The word at the end of the text; empty after a space. */

@@ -18,7 +18,7 @@ import { parseChoice } from '../terminal/text-options.ts'
 import { decodeProperties, parseProperties } from './java-properties.ts'
 
 export const SASL_MECHANISMS = ['PLAIN', ...SCRAM_MECHANISMS, 'OAUTHBEARER'] as const
-export type SaslMechanism = (typeof SASL_MECHANISMS)[number]
+type SaslMechanism = (typeof SASL_MECHANISMS)[number]
 
 export type Sasl =
   | {
@@ -86,7 +86,7 @@ export function resolveEndpoint(options: EndpointOptions, names: EndpointNames):
   }
 }
 
-export function parseBootstrap(text: string, option: string): readonly KafkaAddress[] {
+function parseBootstrap(text: string, option: string): readonly KafkaAddress[] {
   const addresses = splitList(text).map((given) => {
     // Kafka's tools accept the name of a listener before the address, and ignore it.
     const address = given.replace(/^(?!wss?:|https?:)\w+:\/\//i, '')

@@ -20,14 +20,14 @@ export interface TopicMetadata {
   readonly leaders: readonly number[]
 }
 
-export interface ClusterMetadata {
+interface ClusterMetadata {
   readonly clusterId: string | null
   readonly controllerId: number
   readonly brokers: ReadonlyMap<number, KafkaAddress>
   readonly topics: ReadonlyMap<string, TopicMetadata>
 }
 
-export interface ClusterTimeouts extends Timeouts {
+interface ClusterTimeouts extends Timeouts {
   /** How long a request is retried. */
   readonly retryMs: number
 }

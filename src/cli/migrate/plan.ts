@@ -14,22 +14,21 @@ import {
 import { KEY_INDEX } from '../../model/keys.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import {
-  createAcls,
-  describeAcls,
-  type KafkaAcl,
-  type Listed,
-  listQuotas,
-  listScramUsers,
-} from '../kafka-client/access-admin.ts'
-import { type GroupListing, listGroups } from '../kafka-client/group-admin.ts'
-import type { KafkaCluster } from '../kafka-client/kafka-cluster.ts'
-import {
   type ConfigValues,
+  createAcls,
   createTopics,
   DEFAULT_REPLICATION_FACTOR,
   defaultReplicationFactor,
+  describeAcls,
+  type GroupListing,
+  type KafkaAcl,
+  type Listed,
+  listGroups,
+  listQuotas,
+  listScramUsers,
   type NewTopic,
-} from '../kafka-client/topic-admin.ts'
+} from '../kafka-client/admin-calls.ts'
+import type { KafkaCluster } from '../kafka-client/kafka-cluster.ts'
 import { plural, table } from '../terminal/output.ts'
 import { EXIT, printJson, type Terminal } from '../terminal/terminal.ts'
 import { Findings, formatFindings } from './findings.ts'

@@ -2,7 +2,7 @@
 // differs between a record and its copy.
 import { createHash } from 'node:crypto'
 import type { RecordView } from '../../formats/record/batch-reader.ts'
-import type { FetchedBatch } from '../kafka-client/committed-records.ts'
+import type { FetchedBatch } from '../kafka-client/partition-logs.ts'
 import type { RecordDigest } from './comparison.ts'
 
 export interface DigestOptions {

@@ -12,7 +12,6 @@ import {
   SASL_MECHANISMS,
 } from '../kafka-client/endpoint.ts'
 import { KafkaCluster, type TopicMetadata } from '../kafka-client/kafka-cluster.ts'
-import { splitCommas } from '../security/acl-options.ts'
 import {
   bootstrapOption,
   type CommonOptions,
@@ -24,6 +23,7 @@ import { applyProfile } from '../terminal/profiles.ts'
 import { expandHome, readPassword, readToken } from '../terminal/secret-file.ts'
 import { readClientTls, resolveAuth, resolveTls } from '../terminal/security-options.ts'
 import { envVar, type Terminal, UsageError } from '../terminal/terminal.ts'
+import { splitCommas } from '../terminal/text-options.ts'
 
 export interface SideOptions extends CommonOptions {
   readonly from?: string

@@ -1,15 +1,18 @@
 // Reads the state of the source and the target cluster of a migration, without the records: topics, configs, log offsets and groups.
 // `vltava migrate verify` takes such a snapshot before and after it compares the records, to see whether anything changed meanwhile.
+
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import type { TopicPartition } from '../../client/common/records.ts'
 import {
   type CommittedOffset,
+  type DescribedConfigs,
+  describeTopicConfigs,
   fetchCommittedOffsets,
   type GroupListing,
   listGroups,
-} from '../kafka-client/group-admin.ts'
+} from '../kafka-client/admin-calls.ts'
 import type { KafkaCluster, TopicMetadata } from '../kafka-client/kafka-cluster.ts'
-import { type LogOffsets, listLogOffsets, type TopicPartition } from '../kafka-client/partition-logs.ts'
-import { type DescribedConfigs, describeTopicConfigs } from '../kafka-client/topic-admin.ts'
+import { type LogOffsets, listLogOffsets } from '../kafka-client/partition-logs.ts'
 import { mirrorGroupOf } from './migration-files.ts'
 import { matcherOf, type Selection, type Sides, selectTopics, topicsOnlyOn } from './sides.ts'
 

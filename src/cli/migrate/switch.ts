@@ -2,16 +2,16 @@
 // has stopped. It prepares the "way back", which is a MirrorMaker that copies later records from Vltava to Kafka. It then commits the
 // groups' exact offsets on the target, and gives the topics their final configs. With --back, it prepares no way back and changes no
 // configs. Every step can be repeated, so a run that fails halfway is simply run again.
+
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { shellQuote } from '../../base/printable.ts'
 import { BatchBuilder } from '../../formats/record/batch-builder.ts'
 import { createNodeClientCpu } from '../../io/platform/node/node-cpu.ts'
 import { partitionName } from '../../model/ids.ts'
-import { commitOffsets } from '../kafka-client/group-admin.ts'
+import { commitOffsets, createTopics, setTopicConfigs } from '../kafka-client/admin-calls.ts'
 import { chunksOf } from '../kafka-client/kafka-cluster.ts'
 import { appendBatch } from '../kafka-client/partition-logs.ts'
-import { createTopics, setTopicConfigs } from '../kafka-client/topic-admin.ts'
 import { type Paint, painter, plural } from '../terminal/output.ts'
 import { EXIT, printJson, type Terminal, UsageError, wallMs } from '../terminal/terminal.ts'
 import type { Finding } from './findings.ts'

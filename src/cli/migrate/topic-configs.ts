@@ -1,7 +1,7 @@
 // Decides which configs a topic gets on the target of a migration. While MirrorMaker copies, a few configs are relaxed so that every record
 // arrives unchanged. `vltava migrate switch` then sets them to the source's values.
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
-import type { ConfigValues, DescribedConfigs } from '../kafka-client/topic-admin.ts'
+import type { ConfigValues, DescribedConfigs } from '../kafka-client/admin-calls.ts'
 import type { PartitionPair } from './comparison.ts'
 
 const NO_LIMIT = '9223372036854775807'

@@ -4,9 +4,9 @@
 //
 // Unverified records are those that only the target has. A comparison's `doubt` says why the source cannot simply have deleted them.
 
+import type { TopicPartition } from '../../client/common/records.ts'
 import { partitionName } from '../../model/ids.ts'
-import type { CommittedOffset } from '../kafka-client/group-admin.ts'
-import type { TopicPartition } from '../kafka-client/partition-logs.ts'
+import type { CommittedOffset } from '../kafka-client/admin-calls.ts'
 import { plural } from '../terminal/output.ts'
 import type { Comparison } from './comparison.ts'
 import { type Finding, Findings } from './findings.ts'

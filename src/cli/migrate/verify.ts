@@ -1,19 +1,20 @@
 // `vltava migrate verify` compares the source cluster with MirrorMaker's copy on the target, and reports whether clients can safely switch.
 // `vltava migrate switch` starts with the same verification.
+
 import { setTimeout as delay } from 'node:timers/promises'
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { groupBy } from '../../base/group-by.ts'
+import type { TopicPartition } from '../../client/common/records.ts'
 import { createNodeClientCpu } from '../../io/platform/node/node-cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionName } from '../../model/ids.ts'
 import { MIGRATE_PARTITIONS_AT_ONCE_MAX } from '../../model/limits.ts'
 import type { KafkaCluster } from '../kafka-client/kafka-cluster.ts'
-import { type LogOffsets, readLog, type TopicPartition } from '../kafka-client/partition-logs.ts'
-import { splitCommas } from '../security/acl-options.ts'
+import { type LogOffsets, readLog } from '../kafka-client/partition-logs.ts'
 import { formatByteSize, formatCount, type Paint, painter, plural, table } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress.ts'
 import { EXIT, printJson, type Terminal, wallMs } from '../terminal/terminal.ts'
-import { parseDuration } from '../terminal/text-options.ts'
+import { parseDuration, splitCommas } from '../terminal/text-options.ts'
 import { compareByKey } from './compare-by-key.ts'
 import { compareInOrder, type OrderedComparison } from './compare-in-order.ts'
 import { type Comparison, EMPTY_TALLY, formatHash, type LogReader } from './comparison.ts'

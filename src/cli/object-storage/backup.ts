@@ -10,6 +10,7 @@ import {
 } from '../terminal/client-options.ts'
 import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
+import { formatUtcSeconds } from '../terminal/listings.ts'
 import { formatByteSize, jsonLine, painter, plural, printStateToStderr, table } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress.ts'
 import { EXIT, printToStderr, type Terminal } from '../terminal/terminal.ts'
@@ -110,7 +111,7 @@ async function list(options: BackupOptions, terminal: Terminal): Promise<void> {
   const rows = backups.map((backup) => [
     backup.backupId,
     backup.isDamaged ? 'damaged' : backup.status,
-    backup.cutAtMs === null ? null : new Date(backup.cutAtMs).toISOString().replace(/\.\d+Z$/, 'Z'),
+    backup.cutAtMs === null ? null : formatUtcSeconds(backup.cutAtMs),
     backup.topicCount,
     sizeText(backup.sizeBytes),
     ...(from === undefined

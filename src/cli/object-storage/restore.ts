@@ -19,6 +19,7 @@ import {
 } from '../terminal/client-options.ts'
 import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
+import { formatUtcSeconds } from '../terminal/listings.ts'
 import { formatByteSize, jsonLine, painter, plural, printStateToStderr, table } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
@@ -255,30 +256,18 @@ async function cancel(restoreId: string, options: RestoreOptions, terminal: Term
     )
 }
 
-function introduction({
-  topic,
-  as,
-  backupId,
-  cutAtMs,
-  partitionCount,
-  sizeBytes,
-  warnings,
-}: RestoreDescription): string[] {
+function introduction(restore: RestoreDescription): string[] {
+  const { topic, as, backupId, cutAtMs, partitionCount, sizeBytes, warnings } = restore
   const what = topic === null ? 'the cluster' : `topic ${topic}${as === topic ? '' : ` as ${as}`}`
-  const time = new Date(cutAtMs).toISOString().replace(/\.\d+Z$/, 'Z')
+  const time = formatUtcSeconds(cutAtMs)
   return [
     `Restoring ${what} from backup ${backupId} of ${time}: ${plural(partitionCount, 'partition')}, ${formatByteSize(sizeBytes)}.`,
     ...warnings.map((warning) => `Warning: ${warning}`),
   ]
 }
 
-function progressText({
-  status,
-  finishedPartitionCount,
-  partitionCount,
-  finishedBytes,
-  sizeBytes,
-}: RestoreDescription): string {
+function progressText(restore: RestoreDescription): string {
+  const { status, finishedPartitionCount, partitionCount, finishedBytes, sizeBytes } = restore
   const partitions = `${finishedPartitionCount} of ${plural(partitionCount, 'partition')}`
   return status === 'incomplete'
     ? partitions

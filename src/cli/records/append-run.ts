@@ -15,7 +15,7 @@ import type { InputRecords } from './record-reader.ts'
 /** What an empty record takes in a batch. */
 const RECORD_MIN_BYTES = 7
 
-export interface AppendRun {
+interface AppendRun {
   readonly topic: string
   readonly options: AppendOptions
   readonly input: InputRecords

@@ -23,7 +23,7 @@ export interface CsvHeader {
   readonly fieldColumns: ReadonlyMap<string, number>
 }
 
-export interface ParsedRows {
+interface ParsedRows {
   readonly data: readonly string[][]
   readonly errors: readonly { readonly row: number }[]
   readonly meta: { readonly cursor: number }

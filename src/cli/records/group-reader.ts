@@ -1,13 +1,15 @@
 // Implements `vltava consume --group`. Offsets are committed only for records that were successfully written to stdout.
+
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Client } from '../../client/client.ts'
 import type { StartPosition } from '../../client/cluster/start-position.ts'
-import type { ConsumerRecord, TopicPartition } from '../../client/common/records.ts'
+import type { ConsumerRecord } from '../../client/common/records.ts'
 import type { ConsumerBatch } from '../../client/consumer/consumer-batch.ts'
 import type { GroupConsumer } from '../../client/groups/group-consumer.ts'
 import type { ReadFrom } from '../../client/reads/replica-choice.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
+import { partitionName } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import { confirmedWrite } from '../terminal/confirmed-write.ts'
 import { printToStderr, type Terminal } from '../terminal/terminal.ts'
@@ -29,8 +31,6 @@ export interface GroupReaderOptions {
 }
 
 type OffsetByPartitionName = ReadonlyMap<string, Offset>
-
-const partitionName = ({ topic, partition }: TopicPartition): string => `${topic}/${partition}`
 
 export class GroupReader {
   readonly #client: Client

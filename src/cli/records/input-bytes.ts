@@ -7,7 +7,7 @@ import { createGunzip } from 'node:zlib'
 import { deferred } from '../../base/async/deferred.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { UsageError } from '../terminal/terminal.ts'
-import { INPUT_FORMAT_ADVICE } from './record-spellings.ts'
+import { INPUT_FORMAT_ADVICE } from './record-options.ts'
 
 /** So much of the input is read before its first record is sent. */
 const START_BYTES = 1024 * 1024
@@ -17,7 +17,7 @@ const CHUNK_BYTES = 64 * 1024
 const SIGNAL_WAIT_MS = 50
 const LF = 0x0a
 
-export interface PeekedBytes {
+interface PeekedBytes {
   readonly start: Buffer
   /** Whether `start` is all of the input. */
   readonly isWhole: boolean

@@ -1,12 +1,55 @@
 // Keeps track of which lines a run of `vltava produce` is to send, and which of them it has not stored, so that the next run can go on
 // without doubles. The elements of a JSON array count as one line each, because they may share a line, or gain one when they are corrected.
+
+import { mkdtemp, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
+import type { TopicDescription } from '../../client/admin/describe-topic.ts'
+import { Client } from '../../client/client.ts'
+import { knownRecoveryCount } from '../../client/cluster/client-context.ts'
+import { toVltavaError } from '../../model/errors.ts'
 import { UsageError } from '../terminal/terminal.ts'
-import { formatRanges, includes, merged, type Ranges, rangesAfter, without } from './line-ranges.ts'
-import { formatLinesOption, type InputCheck, markAsUsed, type WantedLines } from './lines-option.ts'
+import {
+  formatRanges,
+  includes,
+  merged,
+  parseRanges,
+  type Ranges,
+  rangesAfter,
+  without,
+} from './line-ranges.ts'
 import type { InputRecord } from './record-reader.ts'
-import { HISTORY_ADVICE } from './topic-history.ts'
-import type { UnknownRecords } from './unknown-records.ts'
+import type { Doubt, UnknownRecords } from './unknown-records.ts'
+
+/** A longer list is hard to copy from a terminal. */
+const PRINTED_LIST_MAX_LENGTH = 1_000
+const FILE_MAX_BYTES = 64 * 1024 * 1024
+const DESCRIBE_TIMEOUT_MS = 2_000
+
+export const HISTORY_ADVICE =
+  'Load the input into a new topic, or compare the topic with it and give --lines the numbers of the missing lines'
+
+export interface WantedLines {
+  readonly check?: RunCheck | undefined
+  /** Includes the lines in doubt. */
+  readonly lines: Ranges
+  readonly doubt: Doubt | null
+  /** The file that the lines come from. */
+  readonly path?: string
+}
+
+/** The checksum of all records before a line. It shows whether the next run reads the same input in the same way. */
+export interface InputCheck {
+  readonly line: number
+  readonly checksum: number
+}
+
+/** What the next run must find unchanged. */
+interface RunCheck extends InputCheck {
+  /** See `historyOf`. */
+  readonly history: string
+}
 
 export interface RemainingLines {
   /** The value of --lines that continues the run; empty if no line is left to send. */
@@ -15,7 +58,7 @@ export interface RemainingLines {
   readonly unknownLines: string
 }
 
-export interface LineSelectionOptions {
+interface LineSelectionOptions {
   /** The options that shape a record beyond its key and value, as text. */
   readonly recordOptions: string
   /** The history of the topic when the run begins. */
@@ -115,9 +158,13 @@ export class LineSelection {
       )
   }
 
-  /** Call it once the run may have stored a record. */
-  markAsUsed(): Promise<void> {
-    return markAsUsed(this.#wanted)
+  /**
+   * Call it once the run may have stored a record. It keeps a second run from sending the lines of a file again. A file that cannot be
+   * written is only less safe.
+   */
+  async markAsUsed(): Promise<void> {
+    const { path } = this.#wanted
+    if (path !== undefined) await writeFile(path, '{"isUsed":true}\n').catch(() => {})
   }
 
   /** @param unknownRecords null if the next run cannot look up records */
@@ -146,4 +193,109 @@ export function adviceOn({ lines, unknownLines }: RemainingLines): readonly stri
     lines && 'Do not add or remove lines when you correct the input, or the numbers select other records.',
     lines && `To send what is left without doubles, repeat the command with --lines ${lines}`,
   ].filter((advice) => advice !== '')
+}
+
+interface LinesFile {
+  /** Replaces everything else once a run has sent lines of the file. */
+  readonly isUsed?: true
+  readonly unsentLines: string
+  readonly check?: RunCheck
+  readonly unknownLines?: string
+  readonly offsets?: readonly string[]
+}
+
+/**
+ * Reads the value of --lines, which a failed run prints for the next: `7,19-21,5001-:7:1f3a90c2:9be04d17` is a list and its `RunCheck`. A
+ * long list, or one with lines in doubt, goes into a JSON file, and the value is then `@path`.
+ */
+export async function parseLinesOption(given = '1-'): Promise<WantedLines> {
+  if (!given.startsWith('@')) return fromText(given)
+  const { readBoundedFile } = await import('../../server/security/input-files.ts')
+  const path = given.slice(1)
+  try {
+    const text = String(await readBoundedFile(path, FILE_MAX_BYTES))
+    return text.startsWith('{') ? { ...fromFile(JSON.parse(text)), path } : fromText(text)
+  } catch (error) {
+    throw error instanceof UsageError
+      ? error
+      : new UsageError(`--lines: ${path} cannot be used: ${(error as Error).message}`)
+  }
+}
+
+function fromText(text: string): WantedLines {
+  const [suffix = '', line, checksum, history = ''] =
+    /:(\d{1,15}):([\da-f]{1,8}):([\da-f]{1,8})$/.exec(text) ?? []
+  const lines = parseRanges(text.slice(0, text.length - suffix.length))
+  const check =
+    checksum === undefined
+      ? undefined
+      : { line: Number(line), checksum: Number.parseInt(checksum, 16), history }
+  if (lines !== null && lines[0]![0] > 0) return { lines, doubt: null, check }
+  throw new UsageError(
+    `--lines: must be lines and ranges such as 7,19-21,5001-, got ${JSON.stringify(text.slice(0, 80))}`,
+  )
+}
+
+function fromFile({ isUsed, check, unsentLines, unknownLines, offsets = [] }: LinesFile): WantedLines {
+  if (isUsed)
+    throw new Error(
+      'a later run has already sent its lines. If that one failed too, use the value that it printed',
+    )
+  const parse = (text: string): Ranges => {
+    const ranges = typeof text === 'string' ? parseRanges(text) : null
+    if (ranges === null) throw new Error('it has no valid list of lines')
+    return ranges
+  }
+  if (unknownLines === undefined) return { lines: parse(unsentLines), doubt: null, check }
+  const doubt = { lines: parse(unknownLines), offsets: offsets.map(parse) }
+  return { lines: merged([...(unsentLines === '' ? [] : parse(unsentLines)), ...doubt.lines]), doubt, check }
+}
+
+/** Returns null if a file is needed for the lines in doubt, and cannot be written. */
+async function formatLinesOption(
+  unsent: Ranges,
+  doubt: Doubt | null,
+  check: RunCheck,
+): Promise<string | null> {
+  const unsentLines = formatRanges(unsent)
+  const text =
+    unsent.length === 0 ? '' : `${unsentLines}:${check.line}:${check.checksum.toString(16)}:${check.history}`
+  if (doubt === null && text.length <= PRINTED_LIST_MAX_LENGTH) return text
+  const file: LinesFile = {
+    unsentLines,
+    check,
+    ...(doubt && {
+      unknownLines: formatRanges(doubt.lines),
+      offsets: doubt.offsets.map(formatRanges),
+    }),
+  }
+  try {
+    const path = join(await mkdtemp(join(tmpdir(), 'vltava-')), 'lines.json')
+    await writeFile(path, `${JSON.stringify(file)}\n`)
+    return `@${path}`
+  } catch {
+    return doubt === null ? text : null
+  }
+}
+
+/**
+ * Stored records are gone if their topic is deleted and created again, and may be gone after a forced recovery of the cluster. A topic's
+ * "history" is a short text that changes with either.
+ */
+export function historyOf(client: Client, { id }: TopicDescription): string {
+  return crc32(`${id} ${knownRecoveryCount(Client.contextOf(client))}`).toString(16)
+}
+
+/** Asks the cluster, because a run that has waited for its input has not heard from it. If it does not answer, what is known counts. */
+export async function hasNewHistory(
+  client: Client,
+  topic: TopicDescription,
+  history: string,
+): Promise<boolean> {
+  try {
+    const now = await client.admin.describeTopic(topic.name, { timeoutMs: DESCRIBE_TIMEOUT_MS })
+    return historyOf(client, now) !== history
+  } catch (thrown) {
+    return toVltavaError(thrown).code === 'UNKNOWN_TOPIC_OR_PARTITION' || historyOf(client, topic) !== history
+  }
 }

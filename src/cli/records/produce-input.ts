@@ -1,11 +1,9 @@
 // Reads the input of `vltava produce`, from its bytes to its records. Whatever is wrong with the start of the input, or anywhere in a small
 // one, is refused before the first record is passed on.
 import type { VltavaError } from '../../model/errors.ts'
-import { stripBom } from '../terminal/bom-text.ts'
 import type { InputBytes } from './input-bytes.ts'
-import { checkStart, refusingWrongSeparator } from './input-mistakes.ts'
-import type { InputOptions } from './input-options.ts'
-import { withLfLineEnds } from './line-ends.ts'
+import { checkStart, type InputOptions, refusingWrongSeparator } from './input-checks.ts'
+import { stripBom, withLfLineEnds } from './input-text.ts'
 import { type InputForm, type InputRecord, type InputRecords, readRecords } from './record-reader.ts'
 
 /** The start of JSON, in any encoding. */
@@ -18,20 +16,13 @@ export function readInput(
   onNote: (note: string) => void,
 ): InputRecords {
   const records =
-    'open' in source ? readBytes(source, options, onNote) : readArguments(source, options, onNote)
+    'open' in source
+      ? readBytes(source, options, onNote)
+      : readRecords(
+          source.map((text) => Buffer.from(text)),
+          { ...options, form: options.form ?? (hasFields(options) ? 'objects' : 'text'), onNote },
+        )
   return options.keySeparator === null ? records : refusingWrongSeparator(records, options)
-}
-
-function readArguments(
-  texts: readonly string[],
-  options: InputOptions,
-  onNote: (note: string) => void,
-): InputRecords {
-  const form = options.form ?? (hasFields(options) ? 'objects' : 'text')
-  return readRecords(
-    texts.map((text) => Buffer.from(text)),
-    { ...options, form, onNote },
-  )
 }
 
 async function* readBytes(
@@ -54,7 +45,6 @@ async function* readBytes(
     const decoded = !isText
       ? chunks
       : stripBom(chunks, {
-          convertCrlf: false,
           onBom: (bom) => {
             if (bom !== 'UTF-8') onNote(`The text is ${bom}; its records are stored as UTF-8.`)
           },

@@ -1,9 +1,10 @@
 // Sends the parsed input of `vltava produce`, counts the outcomes, and prints the summary. A record that is refused does not stop the
 // others. A cluster that does not take records ends the run, so that what is left can be sent later, in order.
 import { printableLine } from '../../base/printable.ts'
-import type { OnSettled, ProducerRecord } from '../../client/common/records.ts'
+import type { OnSettled, ProducerRecord, Receipt } from '../../client/common/records.ts'
 import { Producer } from '../../client/producer/producer.ts'
 import type { Delayed } from '../../client/producer/timer-record.ts'
+import { TokenPositions } from '../../client/reads/token-positions.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import {
@@ -16,13 +17,16 @@ import {
 } from '../terminal/output.ts'
 import { BlockedProducerReporter, ProgressLine, progressBar } from '../terminal/progress.ts'
 import { EXIT, printToStderr, type Terminal, UsageError } from '../terminal/terminal.ts'
-import type { IdKeepingSender } from './indexed-copy.ts'
 import type { InputBytes } from './input-bytes.ts'
-import { adviceOn, type LineSelection, type RemainingLines } from './line-selection.ts'
-import type { InputCheck } from './lines-option.ts'
+import {
+  adviceOn,
+  HISTORY_ADVICE,
+  type InputCheck,
+  type LineSelection,
+  type RemainingLines,
+} from './line-selection.ts'
 import { type InputRecord, type InputRecords, locationOf } from './record-reader.ts'
-import type { ConsistencyTokenBuilder } from './tokens.ts'
-import { HISTORY_ADVICE } from './topic-history.ts'
+import type { IdKeepingSender } from './topic-copy.ts'
 import type { UnknownRecords } from './unknown-records.ts'
 
 const LISTED_FAILURES_MAX = 10
@@ -68,8 +72,7 @@ export interface ProduceRunOptions {
   readonly delayed?: Delayed | null
   /** The consistency token from --depends-on, attached to every record. */
   readonly dependsOn?: string | undefined
-  /** Collects the acknowledged offsets into the consistency token that --print-token prints. */
-  readonly tokenBuilder?: ConsistencyTokenBuilder | undefined
+  readonly printsToken?: boolean | undefined
 }
 
 /** What is kept of a record until its outcome. `taken` has its number in --lines. */
@@ -79,6 +82,7 @@ interface SentRecord extends Pick<InputRecord, 'line' | 'element' | 'bytes'> {
 
 export class ProduceRun {
   readonly #options: ProduceRunOptions
+  readonly #tokenBuilder: ConsistencyTokenBuilder | undefined
   readonly #startMs = performance.now()
   readonly #failureMessages: string[] = []
   readonly #timerIds: string[] = []
@@ -100,6 +104,7 @@ export class ProduceRun {
 
   constructor(options: ProduceRunOptions) {
     this.#options = options
+    if (options.printsToken === true) this.#tokenBuilder = new ConsistencyTokenBuilder()
   }
 
   async run(input: InputRecords): Promise<number> {
@@ -210,21 +215,13 @@ export class ProduceRun {
   }
 
   #send(record: NonNullable<InputRecord['record']>, sent: SentRecord): Promise<void> | undefined {
-    const {
-      topic,
-      partition = record.partition,
-      producer,
-      dependsOn,
-      tokenBuilder,
-      delayed,
-      idSender,
-    } = this.#options
+    const { topic, partition = record.partition, producer, dependsOn, delayed, idSender } = this.#options
     const { key, value, headers, timestampMs } = record
     const message = { topic, partition, key, value, headers, timestampMs, dependsOn }
     this.#hasSent = true
     if (delayed) return this.#sendDelayed(message, delayed, sent)
     const settled: OnSettled = (error, receipt) => {
-      if (receipt !== null) tokenBuilder?.add(receipt)
+      if (receipt !== null) this.#tokenBuilder?.add(receipt)
       if (error?.definite !== true) this.#options.unknownRecords?.note(receipt)
       this.#recordOutcome(error, sent)
     }
@@ -322,7 +319,7 @@ export class ProduceRun {
   }
 
   #printSummary(remaining: RemainingLines | null): void {
-    const { terminal, verb, isJson, tokenBuilder, delayed } = this.#options
+    const { terminal, verb, isJson, delayed } = this.#options
     const elapsedMs = Math.max(1, performance.now() - this.#startMs)
     for (const failure of this.#failureMessages) printToStderr(terminal, failure)
     if (this.#failedCount > this.#failureMessages.length)
@@ -349,26 +346,40 @@ export class ProduceRun {
       terminal,
       `${plural(this.#acknowledgedCount, delayed ? 'delayed record' : 'record')} ${verb}, ${formatByteSize(this.#acknowledgedBytes)} in ${formatSeconds(elapsedMs)} (${formatCount(rate)} records/s)${failed}`,
     )
-    const token = tokenBuilder?.text()
+    const token = this.#tokenBuilder?.text()
     if (isJson) {
-      const summary = {
-        records: this.#acknowledgedCount,
-        bytes: this.#acknowledgedBytes,
-        seconds: elapsedMs / 1_000,
-        recordsPerSecond: rate,
-      }
-      const failures = { failed: this.#failedCount, failedUnknown: this.#unknownOutcomeCount }
-      const timerIds = delayed ? this.#timerIds : undefined
       terminal.stdout.write(
         jsonLine({
-          ...summary,
-          ...failures,
+          records: this.#acknowledgedCount,
+          bytes: this.#acknowledgedBytes,
+          seconds: elapsedMs / 1_000,
+          recordsPerSecond: rate,
+          failed: this.#failedCount,
+          failedUnknown: this.#unknownOutcomeCount,
           lines: remaining?.lines || undefined,
           unknownLines: remaining?.unknownLines || undefined,
           token,
-          timerIds,
+          timerIds: delayed ? this.#timerIds : undefined,
         }),
       )
     } else if (token !== undefined) terminal.stdout.write(`${token}\n`)
+  }
+}
+
+/** Builds a consistency token for all acknowledged records, from the highest offset per partition and leader epoch. */
+class ConsistencyTokenBuilder {
+  readonly #highestOffsetReceipts = new Map<string, Receipt>()
+
+  add(receipt: Receipt): void {
+    const key = `${receipt.partition}/${receipt.leaderEpoch}`
+    if (receipt.offset > (this.#highestOffsetReceipts.get(key)?.offset ?? -1))
+      this.#highestOffsetReceipts.set(key, receipt)
+  }
+
+  /** Throws TOKEN_TOO_LARGE if the consistency token would not fit in a cookie. */
+  text(): string {
+    const positions = new TokenPositions()
+    for (const { token } of this.#highestOffsetReceipts.values()) positions.addToken(token)
+    return positions.token()
   }
 }

@@ -70,7 +70,7 @@ const isRpkFormat = (format: string): boolean =>
   )
 
 /** The first of rpk's modifiers in a format that is not rpk's, and therefore prints it as text; otherwise null. */
-export function literalModifierOf(format: string): string | null {
+function literalModifierOf(format: string): string | null {
   if (isRpkFormat(format)) return null
   const pattern = /%[a-z](\{(?:hex|base64|big|little|byte|bool|ascii|unpack|\s*%k)[^}]*\})/i
   return pattern.exec(format.replaceAll('%%', ''))?.[1] ?? null
@@ -113,4 +113,39 @@ export function parseFormat(format: string): RecordFormat {
   if (parts.length === 0) throw new UsageError('--format: must not be empty')
   return (record, nullText = 'never', escaper = noEscaping) =>
     Buffer.concat(parts.map((part) => part(record, nullText, escaper)))
+}
+
+const withoutLineEnd = (format: string): string => format.replace(/(?:\\[nr]|\s)+$/, '')
+
+export function isJsonFormat(format: string): boolean {
+  return /^(?:json|jsonl|ndjson|json-?lines)$/i.test(withoutLineEnd(format))
+}
+
+/**
+ * Checks that the format prints something of each record, and returns a warning or null. A plain read may use a format such as `x\n` to
+ * count records, because they stay readable.
+ * @throws UsageError if a group or a queue would consume records that are not printed
+ */
+export function checkFormat({
+  format,
+  group,
+  queue,
+}: {
+  readonly format?: string
+  readonly group?: string
+  readonly queue?: string
+}): string | null {
+  if (format === undefined || isJsonFormat(format)) return null
+  if (format.replace(/%[%{}]/g, '').includes('%')) {
+    const modifier = literalModifierOf(format)
+    return modifier === null
+      ? null
+      : `Warning: --format prints ${modifier} as plain text. It applies rpk's {hex} and {base64} only in a format that has %v.`
+  }
+  const problem = `--format ${JSON.stringify(format)} has no placeholder`
+  const remedy = `use --json, or a format such as '%k %s\\n'`
+  if (group === undefined && queue === undefined)
+    return `Warning: ${problem}, so each record prints only this text. To see the records, ${remedy}.`
+  const effect = group === undefined ? 'accepted' : 'committed'
+  throw new UsageError(`${problem}, so the records would be ${effect} without being printed; ${remedy}`)
 }

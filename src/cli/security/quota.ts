@@ -1,9 +1,11 @@
 // vltava quota set | describe. --name and --default select whose quota is meant, since --user is for authentication.
 
 import type { Command } from 'commander'
+import { parseSizeBytes, plainRate } from '../../base/units.ts'
 import { looksLikeSeveralPrincipals } from '../../client/common/acl-shorthands.ts'
 import { userNameOf } from '../../model/login.ts'
 import {
+  isByteRate,
   QUOTA_DEFAULT,
   QUOTA_NAMES,
   type QuotaEntity,
@@ -17,7 +19,6 @@ import { jsonLine, table } from '../terminal/output.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import { printToStderr, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { parseChoice, parsePair } from '../terminal/text-options.ts'
-import { readQuotaValue } from './quota-value.ts'
 
 interface QuotaOptions extends CommonOptions {
   readonly name?: readonly string[]
@@ -135,4 +136,20 @@ async function describeQuotas(options: QuotaOptions, terminal: Terminal): Promis
   if (options.json === true) terminal.stdout.write(jsonLine(quotas))
   else if (rows.length === 0) printToStderr(terminal, 'No quota matches.')
   else terminal.stdout.write(table('USER CLIENT-ID IP QUOTA VALUE', rows))
+}
+
+/** Reads a quota as people write it. The `problem` begins with "must be", so that the caller can put the name in front. */
+export function readQuotaValue(
+  name: QuotaName,
+  given: string,
+): { readonly value: number } | { readonly problem: string } {
+  const isBytes = isByteRate(name)
+  const text = name === 'request_percentage' ? given : plainRate(given, isBytes ? 'bytes' : 'count')
+  // Reject a byte count that has decimals but no unit: "1.000" means one thousand in some locales.
+  const isPlain = (isBytes ? /^\d+ ?$/ : /^\d+(\.\d+)? ?$/).test(text)
+  const value = isPlain ? Number(text) : isBytes ? parseSizeBytes(text) : null
+  if (value !== null && value > 0 && (!isBytes || Number.isSafeInteger(value))) return { value }
+  return {
+    problem: `must be a number above 0${isBytes ? ', such as 1048576, 512KiB or 1MiB' : ''}, got ${JSON.stringify(given)}`,
+  }
 }

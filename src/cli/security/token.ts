@@ -8,8 +8,7 @@ import { examples } from '../terminal/help.ts'
 import { jsonLine } from '../terminal/output.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import { printToStderr, type Terminal, UsageError } from '../terminal/terminal.ts'
-import { parseDuration } from '../terminal/text-options.ts'
-import { splitCommas } from './acl-options.ts'
+import { parseDuration, splitCommas } from '../terminal/text-options.ts'
 
 interface TokenOptions extends CommonOptions {
   readonly read?: readonly string[]

@@ -36,6 +36,9 @@ const CONNECT_TIMEOUT_MS = 3_000
 const STALE_METADATA_CHECK_TIMEOUT_MS = 10_000
 const CLOSE_AFTER_SIGINT_TIMEOUT_MS = 2_000
 
+/** The timeout of requests that wait for the controller; shorter than the client's default, because commands are interactive. */
+export const REQUEST_TIMEOUT_MS = 15_000
+
 /** The options that commands with a client share. Most of them, but not all, have --json. */
 export interface CommonOptions extends TlsOptions, AuthOptions {
   readonly bootstrap?: string

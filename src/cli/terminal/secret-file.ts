@@ -8,7 +8,7 @@ import { type Terminal, UsageError } from './terminal.ts'
 /** Imported lazily, so that a command without credentials loads no code of a node. */
 const loadFileRules = () => import('../../server/security/input-files.ts')
 
-export interface SecretFile {
+interface SecretFile {
   /** The file's path; null means stdin. */
   readonly path: string | null
   /** The option or environment variable that named the file, for error messages. */

@@ -5,6 +5,7 @@ import { parseDurationMs, type QuantityUnit, readQuantity, unroundedDurationMs }
 import { withPlainNumbers } from '../../client/common/config-text.ts'
 import type { ReadFrom } from '../../client/reads/replica-choice.ts'
 import { COMPRESSION_TYPES, type CompressionType } from '../../formats/record/batch-format.ts'
+import { timerIdValidationError } from '../../model/timers/timer-headers.ts'
 import { UsageError } from './terminal.ts'
 
 const ESCAPES: Readonly<Record<string, number>> = { n: 10, t: 9, r: 13, '0': 0, '\\': 92 }
@@ -106,6 +107,11 @@ export function parseId(text: string, option: string): number {
   return parseInteger(text, { option, min: 0, max: 2 ** 31 - 1 })
 }
 
+export function checkTimerId(id: string): void {
+  const problem = timerIdValidationError(id, Buffer.byteLength(id))
+  if (problem !== null) throw new UsageError(problem)
+}
+
 /** Parses different node ids, given as `1 2 3` or as `1,2,3`. */
 export function parseNodeIds(texts: readonly string[], option: string): readonly number[] {
   const parts = texts
@@ -123,6 +129,11 @@ export function parseReadFrom(given: string): ReadFrom {
   if (given === 'leader' || given === 'any') return given
   if (/^\d{1,10}$/.test(given) && Number(given) < 2 ** 31) return Number(given)
   throw new UsageError(`--read-from: must be leader, any or a broker id, got ${JSON.stringify(given)}`)
+}
+
+/** Splits comma-separated lists. Use only for names that cannot contain a comma. */
+export function splitCommas(lists: readonly string[] = []): readonly string[] {
+  return lists.flatMap((list) => list.split(',').map((name) => name.trim()))
 }
 
 export function parsePair(text: string, option: string): { readonly name: string; readonly value: string } {

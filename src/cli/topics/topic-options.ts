@@ -1,3 +1,4 @@
+// The argument and the options that several subcommands of `vltava topic` share.
 import type { Command } from 'commander'
 import { withConnectionOptions } from '../terminal/client-options.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'

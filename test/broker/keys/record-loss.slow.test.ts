@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import { acceptLoss } from '../../../src/cli/topics/accept-loss.ts'
+import { acceptLoss } from '../../../src/cli/partition.ts'
 import { capture } from '../../cli/capture.ts'
 import { start, TARGET } from './record-loss-stage.ts'
 

@@ -1,10 +1,14 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { committedBatches, type FetchedPartition } from '../../../src/cli/kafka-client/committed-records.ts'
 import { resolveEndpoint } from '../../../src/cli/kafka-client/endpoint.ts'
 import { KafkaCluster } from '../../../src/cli/kafka-client/kafka-cluster.ts'
-import { listLogOffsets, readLog } from '../../../src/cli/kafka-client/partition-logs.ts'
+import {
+  committedBatches,
+  type FetchedPartition,
+  listLogOffsets,
+  readLog,
+} from '../../../src/cli/kafka-client/partition-logs.ts'
 import { KAFKA_NAMES } from '../../../src/cli/migrate/sides.ts'
 import { BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
 import { compressBatch } from '../../../src/formats/record/batch-compression.ts'

@@ -1,9 +1,8 @@
 // The pure decisions of a migration: the plan, MirrorMaker's properties and the verdict.
 import { describe, expect, it } from 'vitest'
-import type { KafkaAcl } from '../../../src/cli/kafka-client/access-admin.ts'
+import type { DescribedConfig, KafkaAcl } from '../../../src/cli/kafka-client/admin-calls.ts'
 import { parseProperties } from '../../../src/cli/kafka-client/java-properties.ts'
 import type { LogOffsets } from '../../../src/cli/kafka-client/partition-logs.ts'
-import type { DescribedConfig } from '../../../src/cli/kafka-client/topic-admin.ts'
 import { type Comparison, EMPTY_TALLY } from '../../../src/cli/migrate/comparison.ts'
 import { mirrorProperties } from '../../../src/cli/migrate/migration-files.ts'
 import { type Inventory, type MigrationPlan, planMigration } from '../../../src/cli/migrate/plan.ts'

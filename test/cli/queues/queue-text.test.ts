@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { formatQueue, resetNotes } from '../../../src/cli/queues/queue-text.ts'
+import { formatQueue, resetNotes } from '../../../src/cli/queue.ts'
 import {
   buildQueueDescription,
   type DescribeQueueResponse,

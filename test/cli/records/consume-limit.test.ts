@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { ConsumeLimit } from '../../../src/cli/records/consume-limit.ts'
+import { ConsumeLimit } from '../../../src/cli/records/topic-reader.ts'
 import type { ConsumerRecord } from '../../../src/client/common/records.ts'
 
 /** A batch with the records of these offsets, exclusive of the second. */

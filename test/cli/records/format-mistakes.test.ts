@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { checkFormat, isJsonFormat } from '../../../src/cli/records/format-mistakes.ts'
+import { checkFormat, isJsonFormat } from '../../../src/cli/records/record-format.ts'
 
 it.each(['json', 'JSON', 'jsonl', 'NDJSON', 'json\\n', 'json\n'])(
   '%j -> JSON, without a warning',

@@ -1,7 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { jsonValues } from '../../../src/cli/records/json-input.ts'
-import type { JsonValue } from '../../../src/cli/records/json-splitter.ts'
+import { type JsonValue, jsonValues } from '../../../src/cli/records/json-input.ts'
 
 async function valuesOf(text: string, chunkBytes: number, valueMaxBytes = 100_000): Promise<JsonValue[]> {
   const bytes = Buffer.from(text)

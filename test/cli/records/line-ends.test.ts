@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { expect, it } from 'vitest'
-import { withLfLineEnds } from '../../../src/cli/records/line-ends.ts'
+import { withLfLineEnds } from '../../../src/cli/records/input-text.ts'
 
 const convert = (chunks: readonly string[], delimiter: string): Promise<string> =>
   text(withLfLineEnds(Readable.from(chunks.map((chunk) => Buffer.from(chunk))), Buffer.from(delimiter)))

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { parseReadRange } from '../../../src/cli/records/offset-spellings.ts'
+import { parseReadRange } from '../../../src/cli/consume.ts'
 import { parseFrom } from '../../../src/cli/terminal/text-options.ts'
 
 const NOW_MS = 1_800_000_000_000

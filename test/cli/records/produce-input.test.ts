@@ -6,7 +6,7 @@ import { brotliCompressSync, gzipSync } from 'node:zlib'
 import fc from 'fast-check'
 import { afterAll, describe, expect, it } from 'vitest'
 import { InputBytes } from '../../../src/cli/records/input-bytes.ts'
-import { type InputFlags, parseInputFlags } from '../../../src/cli/records/input-options.ts'
+import { type InputFlags, parseInputFlags } from '../../../src/cli/records/input-checks.ts'
 import { readInput } from '../../../src/cli/records/produce-input.ts'
 import { readRecords } from '../../../src/cli/records/record-reader.ts'
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type AclOptions, parseAcls, parseFilters } from '../../../src/cli/security/acl-options.ts'
+import { type AclOptions, parseAcls, parseFilters } from '../../../src/cli/security/acl.ts'
 
 const WORKER = { allowPrincipal: ['mailer'], worker: true, topic: ['emails'], group: ['senders'] }
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { stripBom } from '../../../src/cli/terminal/bom-text.ts'
+import { stripBom } from '../../../src/cli/records/input-text.ts'
 
 const TEXT = 'příliš\r\nžluťoučký\r\n\u{1f30a}\r'
 

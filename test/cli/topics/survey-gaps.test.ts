@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { groupLagTable } from '../../../src/cli/group.ts'
-import { surveyWithGaps } from '../../../src/cli/terminal/incomplete-lists.ts'
+import { surveyWithGaps } from '../../../src/cli/terminal/listings.ts'
 import { topicTable } from '../../../src/cli/topics/topic-describe.ts'
 import type { BrokerResult, GroupLagSummary } from '../../../src/client/admin/cluster-summary-admin.ts'
 import type { TopicListing } from '../../../src/client/admin/describe-topic.ts'

@@ -1,7 +1,7 @@
 // Whatever keeps waiting records from a worker must show in the worker, in `queue describe` and in the list of problems.
 import { expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
-import { formatQueue } from '../../../src/cli/queues/queue-text.ts'
+import { formatQueue } from '../../../src/cli/queue.ts'
 import { type Stall, VltavaError } from '../../../src/index.ts'
 import { logOfWarnings, type Stage } from '../groups/stage.ts'
 import { Requests, textTopic, withTransactions } from '../transactions/stage.ts'

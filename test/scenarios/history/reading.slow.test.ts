@@ -1,5 +1,5 @@
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { committedBatches } from '../../../src/cli/kafka-client/committed-records.ts'
+import { committedBatches } from '../../../src/cli/kafka-client/partition-logs.ts'
 import { text } from '../../../src/client/node.ts'
 import type { ReadOptions } from '../../../src/client/session/read-options.ts'
 import { findCoordinatorApi } from '../../../src/formats/kafka-wire/apis/classic-groups.ts'

@@ -1,6 +1,6 @@
 // Whatever previews a loss also asks the standbys.
 import { describe, expect, it } from 'vitest'
-import { acceptLoss } from '../../../src/cli/topics/accept-loss.ts'
+import { acceptLoss } from '../../../src/cli/partition.ts'
 import { electUncleanly } from '../../../src/cli/topics/unclean-election.ts'
 import { json, text } from '../../../src/client/browser.ts'
 import { capture } from '../../cli/capture.ts'

@@ -1,80 +1,16 @@
-// `vltava log dump` prints the contents of a node's files, as text or JSON. The storage layer decodes them; this file only formats the
-// items.
-import { resolve } from 'node:path'
-import { silentLog } from '../../base/log.ts'
-import { printable } from '../../base/printable.ts'
-import type { RecordView } from '../../formats/record/batch-reader.ts'
-import { type DumpItem, dump } from '../../io/storage/inspect/file-dump.ts'
-import { containsCredentials } from '../../server/metadata-batch.ts'
-import { createNodeEnvironment } from '../../server/node-environment.ts'
-import { encodeBytes } from '../records/record-json.ts'
-import { plural } from '../terminal/output.ts'
-import { EXIT, jsonForOutput, printToStderr, type Terminal, write } from '../terminal/terminal.ts'
-import { parseInteger, parseOptionalInteger } from '../terminal/text-options.ts'
-import { withFileErrors } from './log-access.ts'
-import { journalAsText, overviewAsText, smallFileAsText } from './log-overview.ts'
+// Formats the items that `vltava log dump` finds in a node's files, as text or JSON.
+import type { RecordView } from '../formats/record/batch-reader.ts'
+import type { DirectoryOverview, LogOverview } from '../io/storage/inspect/directory-layout.ts'
+import type { DumpItem } from '../io/storage/inspect/file-dump.ts'
+import type { JournalOverview } from '../io/storage/inspect/journal-inspection.ts'
+import type { StateFile } from '../io/storage/inspect/state-files.ts'
+import { encodeBytes } from './records/record-json.ts'
+import { formatByteSize, formatColumns, plural } from './terminal/output.ts'
 
 type BatchItem = Extract<DumpItem, { type: 'batch' }>
 type JournalEntryItem = Extract<DumpItem, { type: 'journal-entry' }>
 
-export interface LogDumpOptions {
-  readonly records?: boolean
-  readonly from: string
-  readonly limit?: string
-  readonly json?: boolean
-}
-
-/** Output is buffered up to this size, because one write per record would dominate the run time. */
-const CHUNK_CHARACTERS = 64 * 1024
-
-export async function dumpLog(path: string, options: LogDumpOptions, terminal: Terminal): Promise<number> {
-  const range = { min: 0, max: Number.MAX_SAFE_INTEGER }
-  const fromOffset = parseInteger(options.from, { option: '--from', ...range })
-  const limit = parseOptionalInteger(options.limit, { option: '--limit', ...range, min: 1 }) ?? Infinity
-  const { fileSystem, cpu } = createNodeEnvironment(silentLog)
-  const items = dump({ fileSystem, cpu, path: resolve(path), records: options.records === true, fromOffset })
-  const render = (item: DumpItem): string =>
-    options.json === true ? jsonForOutput(terminal, asJson(item)) : printable(asText(item))
-  let foundCorruption = false
-  let printed = 0
-  let text = ''
-  await withFileErrors(path, async () => {
-    for await (const item of items) {
-      terminal.interrupted.throwIfAborted()
-      foundCorruption ||= isCorrupt(item)
-      text += `${render(withoutCredentials(item))}\n`
-      if (++printed >= limit) break
-      if (text.length < CHUNK_CHARACTERS) continue
-      await write(terminal.stdout, text)
-      text = ''
-    }
-  })
-  await write(terminal.stdout, text)
-  if (!foundCorruption) return EXIT.done
-  printToStderr(
-    terminal,
-    'Something here is damaged. vltava log verify tells a torn tail from damage, and what to do.',
-  )
-  return EXIT.failed
-}
-
-/** Redacts credentials, as dumps end up in bug reports (SEC-36). It checks content, since a log can be copied to any path. */
-function withoutCredentials(item: DumpItem): DumpItem {
-  if (item.type !== 'record' || !containsCredentials(item.record.value)) return item
-  return { type: 'unshown', count: 1, reason: 'it holds the credentials of a user' }
-}
-
-function isCorrupt(item: DumpItem): boolean {
-  if (item.type === 'garbage') return true
-  if (item.type === 'batch') return !item.isCrcRight
-  if (item.type === 'journal') {
-    const { validHeaderCopies, corruptPositions, corruptTailPosition } = item.overview
-    return validHeaderCopies < 2 || corruptPositions.length > 0 || corruptTailPosition !== null
-  }
-  return item.type === 'small-file' && item.content.status === 'damaged'
-}
-
-function asJson(item: DumpItem): string {
+export function dumpItemAsJson(item: DumpItem): string {
   switch (item.type) {
     case 'batch':
       return JSON.stringify({ type: 'batch', position: item.position, ...batchFields(item) })
@@ -130,7 +66,7 @@ function recordFields({ offset, timestampMs, key, value, headers }: RecordView) 
   }
 }
 
-function asText(item: DumpItem): string {
+export function dumpItemAsText(item: DumpItem): string {
   switch (item.type) {
     case 'batch':
       return batchAsText(item)
@@ -219,4 +155,87 @@ function bytesAsText(bytes: Uint8Array | null): string {
 /** Formats a timestamp as ISO 8601, or as a number if it is negative or out of Date's range. */
 function formatTime(ms: number): string {
   return ms >= 0 && ms <= 8.64e15 ? new Date(ms).toISOString() : String(ms)
+}
+
+/** A directory: its logs, their segments, the journal, and the "small files", which are the checksummed state files such as meta.json. */
+function overviewAsText(overview: DirectoryOverview): string {
+  const { path, isDataDirectory, smallFiles, journal, logs, foreign } = overview
+  const parts = [isDataDirectory ? `data directory ${path}` : `log ${path}`]
+  // Skip the recovery point and high watermark checkpoints, whose offsets are printed with each log.
+  // A standby's point has an entry for every partition, and the preview of a recovery explains it.
+  const hidden = ['recovery-points', 'high-watermarks', 'standby-point']
+  const shown = smallFiles.filter(({ name }) => !hidden.includes(name))
+  if (shown.length > 0)
+    parts.push(shown.map(({ name, content }) => smallFileAsText(name, content)).join('\n'))
+  if (isDataDirectory && journal !== null) parts.push(journalAsText(journal))
+  if (isDataDirectory) parts.push(logsAsText(logs))
+  else parts.push(...logs.map(logAsText))
+  if (foreign.length > 0) parts.push(`left alone, as they are nothing of Vltava's:\n${foreign.join('\n')}`)
+  return parts.join('\n\n')
+}
+
+function journalAsText(journal: JournalOverview): string {
+  const { validHeaderCopies, usedBytes, sizeBytes, corruptPositions, corruptTailPosition } = journal
+  if (validHeaderCopies === 0) return 'journal: DAMAGED: it has no valid header'
+  return [
+    `journal: ${formatByteSize(usedBytes)} of ${formatByteSize(sizeBytes)} in use`,
+    ...(validHeaderCopies === 1 ? ['DAMAGED: one copy of its header'] : []),
+    ...corruptPositions.map((position) => `DAMAGED at position ${position}`),
+    ...(corruptTailPosition === null ? [] : [`DAMAGED: its last round, at position ${corruptTailPosition}`]),
+  ].join('; ')
+}
+
+function logsAsText(logs: readonly LogOverview[]): string {
+  if (logs.length === 0) return 'no logs'
+  const header = ['LOG', 'SEGMENTS', 'START', 'FLUSHED BELOW', 'HIGH WATERMARK', 'SIZE']
+  const rows = logs.map(({ key, directory, segments, recoveryPoint, highWatermark }) => [
+    key ?? directory,
+    String(segments.length),
+    String(segments[0]?.baseOffset ?? '-'),
+    String(recoveryPoint ?? '-'),
+    String(highWatermark ?? '-'),
+    formatByteSize(totalBytes(segments)),
+  ])
+  return formatColumns([header, ...rows])
+}
+
+function logAsText({
+  segments,
+  recoveryPoint,
+  highWatermark,
+  journalEndOffset,
+  smallFiles,
+}: LogOverview): string {
+  const header = ['BASE OFFSET', 'SIZE', 'OFFSET ENTRIES', 'TIME ENTRIES']
+  const rows = segments.map(({ baseOffset, sizeBytes, offsetEntries, timeEntries }) => [
+    String(baseOffset),
+    formatByteSize(sizeBytes),
+    offsetEntries === null ? '-' : String(offsetEntries),
+    timeEntries === null ? '-' : String(timeEntries),
+  ])
+  const offsets = `flushed below ${recoveryPoint ?? 'unknown'}, high watermark ${highWatermark ?? 'unknown'}`
+  const files = smallFiles.map(({ name, content }) => smallFileAsText(name, content))
+  return [
+    `${plural(segments.length, 'segment')}, ${formatByteSize(totalBytes(segments))}; ${offsets}`,
+    ...(journalEndOffset === null ? [] : [`the journal has records below offset ${journalEndOffset}`]),
+    ...files,
+    formatColumns([header, ...rows]),
+  ].join('\n')
+}
+
+function totalBytes(segments: LogOverview['segments']): number {
+  return segments.reduce((bytes, segment) => bytes + segment.sizeBytes, 0)
+}
+
+function smallFileAsText(name: string, content: StateFile): string {
+  switch (content.status) {
+    case 'absent':
+      return `${name}: there is no such file`
+    case 'ok':
+      return `${name}: checksum ok  ${JSON.stringify(content.data)}`
+    case 'newer':
+      return `${name}: format version ${content.version}, which a later release wrote`
+    case 'damaged':
+      return `${name}: DAMAGED: ${content.reason}. ${content.whenDamaged}`
+  }
 }

@@ -1,21 +1,76 @@
-// Copying a topic with `vltava consume --json | vltava produce --input json`, as to get more partitions, needs extra care if the new topic
-// (the "copy") has a key index:
+// What `vltava consume --json | vltava produce --input json` needs to copy a topic, as to get more partitions. A key must end up in the
+// partition in which its later records will arrive, or its order is lost and a tombstone misses its value. If the new topic (the "copy")
+// has a key index:
 // - Records that are being erased in the source must not live on in the copy.
 // - With --keep-ids, the copy must remember the ids with which records were appended, so that it still recognizes a repeated append.
+
 import { isUtf8 } from 'node:buffer'
 import type { Client } from '../../client/client.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../../client/common/records.ts'
 import type { Producer } from '../../client/producer/producer.ts'
 import { bytes } from '../../client/typed/codecs/codec.ts'
 import type { Topic } from '../../client/typed/topic.ts'
+import { partitionForKey } from '../../formats/record/key-partition.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { APPEND_TIMEOUT_MAX_MS, ID_HEADER, isErasure } from '../../model/keys.ts'
+import { UsageError } from '../terminal/terminal.ts'
 import { toBytes } from './append-run.ts'
-import type { InputRecords } from './record-reader.ts'
+import { type InputRecord, type InputRecords, locationOf } from './record-reader.ts'
 
-/** With --keep-ids, at most this many records and bytes are in flight. The sender then waits for all of them. */
-const WINDOW_RECORDS_MAX = 1_000
-const WINDOW_MAX_BYTES = 8 * 1024 * 1024
+/** What decides the partition of a record with a key: the key's hash, or the partition that the record had in its source. */
+export type Placement = 'key' | 'source'
+
+interface Copy {
+  readonly client: Client
+  readonly topic: string
+  readonly partitionsCount: number
+  /** undefined to choose by the number of partitions that the source has. */
+  readonly placement: Placement | undefined
+  readonly onNote: (note: string) => void
+}
+
+export async function* placedInCopy(input: InputRecords, copy: Copy): InputRecords {
+  const { partitionsCount } = copy
+  const placements = new Map<string, Placement>()
+  for await (const records of input) {
+    const placed: InputRecord[] = []
+    for (const read of records) {
+      const { record, sourceTopic } = read
+      let partition = record?.partition
+      if (!record?.key) {
+        // Records without a key that shared a partition go on sharing one, and so keep their order.
+        if (partition !== undefined && sourceTopic !== undefined) partition %= partitionsCount
+      } else if (copy.placement === 'key') partition = undefined
+      else if (copy.placement === undefined && sourceTopic !== undefined && partition !== undefined) {
+        const hashed = partitionForKey(record.key as Uint8Array, partitionsCount)
+        if (hashed !== partition && !placements.has(sourceTopic))
+          placements.set(sourceTopic, await placementFrom(sourceTopic, read, copy))
+        if (placements.get(sourceTopic) === 'key') partition = hashed
+      }
+      placed.push(partition === record?.partition ? read : { ...read, record: { ...record!, partition } })
+    }
+    yield placed
+  }
+}
+
+/**
+ * For a source with a key that is not where the copy would put it. With as many partitions as the copy, the source's writers have a
+ * partitioner of their own, which the copy must follow.
+ */
+async function placementFrom(source: string, read: InputRecord, copy: Copy): Promise<Placement> {
+  const { client, topic, partitionsCount, onNote } = copy
+  // A source with the name of the copy was in another cluster, or has been deleted.
+  const described = source === topic ? null : await client.admin.describeTopic(source).catch(() => null)
+  if (described === null)
+    throw new UsageError(
+      `${locationOf(read)}: its key was in partition ${read.record!.partition} of ${source}, but belongs in another of the ${partitionsCount} partitions of ${topic}. If the source had another number of partitions, add --partition key. If its writers choose the partitions, add --partition source`,
+    )
+  if (described.partitions.length === partitionsCount) return 'source'
+  onNote(
+    `Topic ${source} has ${described.partitions.length} partitions and ${topic} has ${partitionsCount}, so each key goes to the partition of its hash.`,
+  )
+  return 'key'
+}
 
 /** Passes the input through, and calls back at the first record that has an id. */
 export async function* noticingIds(input: InputRecords, onFirstId: () => void): InputRecords {
@@ -61,6 +116,10 @@ export async function hasHistory(client: Client, topic: string, key: Uint8Array)
   for await (const { value } of copy.records({ keys: [key], follow: false })) if (value !== null) return true
   return false
 }
+
+/** With --keep-ids, at most this many records and bytes are in flight. The sender then waits for all of them. */
+const WINDOW_RECORDS_MAX = 1_000
+const WINDOW_MAX_BYTES = 8 * 1024 * 1024
 
 /** What the next record of a key waits for. Appends and plain records travel separately, and could overtake each other. */
 interface KeyOrder {

@@ -1,37 +1,51 @@
-// `vltava queue jobs | status | retry | cancel | purge`: the commands that inspect and change the jobs of a queue. A job is "in backoff"
-// while it waits for its next attempt after a failure.
+// `vltava queue jobs | status | retry | cancel | purge | result`: the commands that inspect and change the jobs of a queue. A job is "in
+// backoff" while it waits for its next attempt after a failure.
 import type { Command } from 'commander'
-import { duration } from '../../base/number-text.ts'
-import { printableLine } from '../../base/printable.ts'
+import { duration } from '../base/number-text.ts'
+import { printableLine } from '../base/printable.ts'
 import {
   JOB_LIST_MAX,
   type JobAddress,
   type ListJobsOptions,
   type QueueJob,
-} from '../../client/admin/queues/job-calls.ts'
-import { jobName, parseJobName } from '../../client/admin/queues/queue-text.ts'
-import { likelyMsgpack } from '../../client/common/msgpack-text.ts'
+} from '../client/admin/queues/job-calls.ts'
+import { jobName, parseJobName } from '../client/admin/queues/queue-text.ts'
+import type { Client } from '../client/client.ts'
+import { likelyMsgpack } from '../client/common/msgpack-text.ts'
 import {
   describeCancellation,
   type JobReport,
+  type JobTarget,
   jobHandle,
+  jobTopics,
   lookUpJob,
   targetName,
-} from '../../client/job-lookup.ts'
-import { type JobState, LISTED_JOB_STATES } from '../../model/queues/job-states.ts'
-import { encodeBytes } from '../records/record-json.ts'
-import { type CommonOptions, requireYes, withClient } from '../terminal/client-options.ts'
-import type { RunAction } from '../terminal/command-entry.ts'
-import { examples } from '../terminal/help.ts'
-import { jsonLine, type Paint, painter, plural, table } from '../terminal/output.ts'
-import { EXIT, printToStderr, type Terminal, UsageError, wallMs, write } from '../terminal/terminal.ts'
-import { parseChoice, parseInteger, parsePartitionName } from '../terminal/text-options.ts'
-import { JOB_HELP, type JobFlags, resolveJob, withJobArgument } from './job-argument.ts'
+} from '../client/job-lookup.ts'
+import { bytes } from '../client/typed/codecs/codec.ts'
+import { type JobState, LISTED_JOB_STATES } from '../model/queues/job-states.ts'
+import { printableBytes } from './records/record-format.ts'
+import { encodeBytes } from './records/record-json.ts'
+import { type CommonOptions, requireYes, withClient } from './terminal/client-options.ts'
+import type { RunAction } from './terminal/command-entry.ts'
+import { examples } from './terminal/help.ts'
+import { jsonLine, type Paint, painter, plural, table } from './terminal/output.ts'
+import {
+  EXIT,
+  isOutputTty,
+  printToStderr,
+  type Terminal,
+  UsageError,
+  wallMs,
+  write,
+} from './terminal/terminal.ts'
+import { parseChoice, parseDuration, parseInteger, parsePartitionName } from './terminal/text-options.ts'
 
 const CELL_MAX_CHARACTERS = 40
 const JOB_HEADER = 'JOB STATE ATTEMPT DUE-IN WORKER KEY VALUE'
 const FINAL_OFFSET_STATES: readonly JobState[] = ['finished', 'deleted', 'no-record']
 const TOPIC_OPTION = ['-t, --topic <topic[/partition]>', 'only this topic or partition'] as const
+
+const JOB_HELP = 'topic/partition@offset, such as emails/0@41'
 
 interface ScopeOptions extends CommonOptions {
   readonly topic?: string
@@ -46,6 +60,16 @@ interface JobsOptions extends ScopeOptions {
   readonly state: string
   readonly limit: string
   readonly from?: string
+}
+
+interface JobFlags extends CommonOptions {
+  readonly topic?: string
+  readonly key?: string
+}
+
+interface ResultFlags extends JobFlags {
+  readonly results: string
+  readonly timeout: string
 }
 
 export function addJobCommands(named: (name: string) => Command, run: RunAction): void {
@@ -92,6 +116,41 @@ export function addJobCommands(named: (name: string) => Command, run: RunAction)
     .option('--json', 'print one JSON object')
     .addHelpText('after', examples('vltava queue purge senders --yes'))
     .action(run(purge))
+  withJobArgument(named('result'))
+    .description('wait for the result of one job, and print it')
+    .requiredOption('--results <topic>', 'the topic in which the workers store results')
+    .option('--timeout <time>', 'how long to wait', '30s')
+    .option('--json', 'print one JSON object')
+    .addHelpText('after', '\nExits with 1 if the job has failed, or has no result.')
+    .addHelpText('after', examples('vltava queue result writers reports/0@41 --results report-results'))
+    .action(run(result))
+}
+
+/** Adds the argument that names one job, either by the id with which it was sent, or by its record. */
+function withJobArgument(command: Command): Command {
+  return command
+    .argument('<job>', `the id of the job, or ${JOB_HELP}; always an id with --topic or --key`)
+    .option('-t, --topic <topic>', 'the topic of the id (default: the only topic of the queue)')
+    .option('-k, --key <key>', 'the key that the id was sent with (default: none)')
+}
+
+/** Interprets the `<job>` argument. An id needs a topic; without --topic, that is the queue's only topic. */
+async function resolveJob(
+  { admin }: Client,
+  queue: string,
+  name: string,
+  { topic, key }: JobFlags,
+): Promise<JobTarget> {
+  if (topic !== undefined) return { topic, id: name, key }
+  const address = key === undefined ? parseJobName(name) : null
+  if (address !== null) return address
+  const description = await admin.queues.describe(queue, { countDelayedAndDead: false })
+  const topics = jobTopics(description)
+  if (topics.length === 1 && !description.hidesTopics) return { topic: topics[0]!, id: name, key }
+  const reason = description.hidesTopics
+    ? 'ACLs hide topics of the queue'
+    : `the queue reads ${topics.join(', ') || 'no topic'}`
+  throw new UsageError(`give the topic of the id with --topic, because ${reason}`)
 }
 
 async function list(queue: string, options: JobsOptions, terminal: Terminal): Promise<void> {
@@ -224,11 +283,8 @@ function dueIn(dueMs: number | null): string | null {
   return dueMs === null ? null : duration(Math.max(0, dueMs - wallMs()))
 }
 
-function jobRow({
-  preview,
-  dueMs,
-  ...job
-}: Omit<QueueJob, 'state'> & Pick<JobReport, 'state'>): (string | number | null)[] {
+function jobRow(job: Omit<QueueJob, 'state'> & Pick<JobReport, 'state'>): (string | number | null)[] {
+  const { preview, dueMs } = job
   return [
     jobName(job),
     job.state,
@@ -270,4 +326,36 @@ function jobToJson(job: QueueJob): object {
     ...(value.encoding === 'base64' && { valueEncoding: value.encoding }),
   }
   return { ...job, preview }
+}
+
+async function result(queue: string, name: string, flags: ResultFlags, terminal: Terminal): Promise<void> {
+  const timeout = parseDuration(flags.timeout, { option: '--timeout', minMs: 100, maxMs: 86_400_000 })
+  const { job, value } = await withClient(flags, terminal, async (client) => {
+    const target = await resolveJob(client, queue, name, flags)
+    const results = client.topic(flags.results, { value: bytes(), tombstones: true })
+    // A job without an id uses `topic.result`, which unlike a job handle does not begin by asking for the job's status.
+    const pending =
+      'id' in target
+        ? jobHandle(client, queue, target).result({ results, timeout })
+        : client.topic(target.topic, { value: bytes() }).result(target, { queue, results, timeout })
+    return { job: target, value: await pending }
+  })
+  const { stdout } = terminal
+  if (flags.json === true) {
+    const { text, encoding } = encodeBytes(value)
+    await write(
+      stdout,
+      jsonLine({ queue, ...job, value: text, ...(encoding === 'base64' && { valueEncoding: encoding }) }),
+    )
+  } else if (value === null) printToStderr(terminal, 'The job succeeded, and returned nothing.')
+  else
+    await write(
+      stdout,
+      Buffer.concat([isOutputTty(terminal) ? readableValue(value) : value, Buffer.from('\n')]),
+    )
+}
+
+function readableValue(value: Uint8Array): Uint8Array {
+  const json = likelyMsgpack(value)
+  return printableBytes(json === null ? value : Buffer.from(json))
 }

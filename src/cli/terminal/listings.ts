@@ -1,11 +1,56 @@
-// Says when a listing may be incomplete. Brokers leave out what the user may not describe, so a short or empty list must say whether it can
-// be trusted. And if a broker does not respond to a survey for extra columns, the listing is still printed, with a note about the gap.
+// Prints long listings, and says when one may be incomplete. Brokers leave out what the user may not describe, so a short or empty list
+// must say whether it can be trusted. And if a broker does not respond to a survey for extra columns, the listing is still printed, with a
+// note about the gap.
 import type { Admin } from '../../client/admin/admin.ts'
 import { unlessCallEnded } from '../../client/admin/admin-call.ts'
 import type { BrokerResult } from '../../client/admin/cluster-summary-admin.ts'
 import type { Permissions } from '../../client/admin/permissions.ts'
 import { toVltavaError } from '../../model/errors.ts'
-import { printToStderr, type Terminal } from './terminal.ts'
+import { jsonLine } from './output.ts'
+import { printToStderr, type Terminal, write } from './terminal.ts'
+import { parseOptionalInteger } from './text-options.ts'
+
+/** Rows that share their column widths. A longer listing is printed as several tables, so that it needs no more memory. */
+const ROWS_PER_TABLE = 1_000
+/** The default of --limit, unless the output is JSON. */
+export const DEFAULT_TABLE_LIMIT = 100
+
+export function parseListLimit(text: string | undefined): number | null {
+  return parseOptionalInteger(text, { option: '--limit', min: 1, max: Number.MAX_SAFE_INTEGER })
+}
+
+interface Listing<Item, Row> {
+  readonly json: boolean | undefined
+  readonly limit: number | null
+  readonly toJson: (item: Item) => object
+  readonly toRow: (item: Item) => Row
+  readonly toTable: (rows: readonly Row[]) => string
+}
+
+/** Prints the items as lines of JSON or as tables, and returns their number. That is one more than the limit if items were left out. */
+export async function printListing<Item, Row>(
+  items: AsyncIterable<Item>,
+  { json, limit, toJson, toRow, toTable }: Listing<Item, Row>,
+  { stdout }: Terminal,
+): Promise<number> {
+  const rows: Row[] = []
+  let count = 0
+  try {
+    for await (const item of items) {
+      if (count++ === limit) break
+      if (json === true) await write(stdout, jsonLine(toJson(item)))
+      else if (rows.push(toRow(item)) === ROWS_PER_TABLE) await write(stdout, toTable(rows.splice(0)))
+    }
+    return count
+  } finally {
+    if (rows.length > 0) await write(stdout, toTable(rows))
+  }
+}
+
+/** Formats a time in UTC without its milliseconds. */
+export function formatUtcSeconds(timeMs: number): string {
+  return new Date(timeMs).toISOString().replace(/\.\d+Z$/, 'Z')
+}
 
 const PERMISSIONS_TIMEOUT_MS = 5_000
 
