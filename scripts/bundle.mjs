@@ -44,7 +44,7 @@ await build({
         // Most commands need these few lines each.
         {
           name: 'help',
-          test: /[\\/]dist[\\/]cli[\\/]terminal[\\/](help|spellings|output|progress)\./,
+          test: /[\\/]dist[\\/]cli[\\/]terminal[\\/](help|command-entry|output|progress)\./,
         },
         // Every command that connects needs these to find its brokers.
         { name: 'discovery', test: /[\\/]dist[\\/](cli[\\/]launch[\\/]|io[\\/]net[\\/]server-address)/ },

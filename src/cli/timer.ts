@@ -25,7 +25,7 @@ import {
   printListing,
 } from './terminal/listings.ts'
 import { jsonLine, plural, table } from './terminal/output.ts'
-import { EXIT, printToStderr, type Terminal, UsageError, wallMs, write } from './terminal/terminal.ts'
+import { EXIT, printToStderr, type Terminal, UsageError, wallMs } from './terminal/terminal.ts'
 import { checkTimerId, parsePair } from './terminal/text-options.ts'
 
 const KEY_MAX_CHARACTERS = 40
