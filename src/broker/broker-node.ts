@@ -173,10 +173,11 @@ export class BrokerNode {
       () => this.#onTick(),
     )
     this.#isrProposer = new IsrProposer(context)
-    const remoteReaders = createRemoteReaders(context, directory.readBuffers, {
-      onLoaded: (key) => this.registry.find(key)?.highWatermarkWaiters.wakeAll(),
-      storage: () => this.remote,
-    })
+    const remoteReaders = createRemoteReaders(
+      context,
+      (key) => this.registry.find(key)?.highWatermarkWaiters.wakeAll(),
+      () => this.remote,
+    )
     const indexes = new KeyIndexes({ environment, tasks, maxBytes: settings.keyIndexMaxBytes })
     const partitionContext: PartitionContext = {
       ...context,
@@ -245,7 +246,7 @@ export class BrokerNode {
     this.queueRetention = retention
     const { timers } = add(timersFeature(own(), { transactions, verifier, voterClockReader }))
     this.timers = timers
-    const journal = journalErasures.bind(null, { ...context, ...remoteReaders })
+    const journal = journalErasures.bind(null, context, remoteReaders.stores)
     this.keys = add(keysFeature(own(), { counters, budget, indexes, erasedJobs, shares, timers, journal }))
     add(jobsFeature(own(), { keys: this.keys, shares, inspector, timers, listOffsets }))
     add(erasureFeature(own(), { jobErrors, letters }))
@@ -253,18 +254,7 @@ export class BrokerNode {
     const storedMetadataOffset = (): MetadataOffset | null =>
       options.controllerImage()?.metadataOffset ?? null
     this.standby = add(standbyFeature({ ...own(), storedMetadataOffset, onChange: context.heartbeatNow }))
-    this.remote = add(
-      new RemoteStorage({
-        ...own(),
-        ...remoteReaders,
-        location: { dataPath: directory.path, advertisedUrl: options.identity.url },
-        spareBytes: () => directory.spareBytes,
-        isSidelined: () => options.vitals.sidelined !== null,
-        groups,
-        timers,
-        queueRetention: retention,
-      }),
-    )
+    this.remote = add(new RemoteStorage(own(), remoteReaders, { groups, timers, queueRetention: retention }))
 
     // The other request handlers.
     const backpressure = new IndexBackpressure(hosting, indexes)

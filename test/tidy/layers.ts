@@ -192,13 +192,10 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'erasure',
       'cut',
       'standby',
-      'object-storage/ownership',
-      'object-storage/damage',
+      'object-storage/common',
       'object-storage/tiering',
       'object-storage/backup',
-      'object-storage/check',
       'object-storage/restore',
-      'object-storage/takeover',
       'object-storage',
       '.',
     ],
@@ -363,7 +360,6 @@ export const WIRING: readonly string[] = [
   'src/broker/groups/native-groups.ts',
   'src/broker/groups/native-queues.ts',
   'src/broker/transactions/admin-handlers.ts',
-  'src/broker/object-storage/remote-storage.ts',
   'src/server/node-server.ts',
 ]
 

@@ -29,7 +29,7 @@ import {
 } from '../../security/acl/native-policy.ts'
 import { KeyFilter } from '../key-filter/key-scanner.ts'
 import { ErasureLookup, unerased } from '../key-filter/unerased-log.ts'
-import { toConsumerError } from '../object-storage/reads/read-errors.ts'
+import { toConsumerError } from '../object-storage/reads/remote-reads.ts'
 import { DelayedFetch } from '../partition/delayed-requests.ts'
 import { estimatedEnd, HIDDEN_SCAN_MAX_BYTES, walkRecords } from '../partition/hidden-offsets.ts'
 import type { Partition } from '../partition/partition.ts'

@@ -3,29 +3,27 @@
 
 import { RemoteLogReader } from '../../io/object-storage/log/remote-log-reader.ts'
 import { isTemporaryStore } from '../../io/object-storage/store/store-url.ts'
-import type { ReadBuffers } from '../../io/storage/segment/read-buffers.ts'
-import type { Offset, PartitionKey, TopicPartition } from '../../model/ids.ts'
+import type { PartitionKey } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { AuthorizingRouter } from '../../security/acl/native-policy.ts'
+import type { BrokerContext } from '../cluster/broker-context.ts'
 import type { BrokerFeature, FeatureContext, FeatureMemory } from '../feature/broker-feature.ts'
-import { Backups } from './backup/backups.ts'
-import { backupProblems, historyProblems } from './check/damage-problems.ts'
-import { StoreChecker } from './check/store-checker.ts'
-import { DamageReporter } from './damage/damage-reporter.ts'
-import { LocalCopyGuard } from './damage/local-copy-guard.ts'
-import { RemovalChecks } from './damage/removal-checks.ts'
-import { ObjectStores } from './reads/object-stores.ts'
-import { partitionObjectsOf } from './reads/partition-objects-of.ts'
+import { BackupChores } from './backup/backup-chores.ts'
+import { addBackupHandlers } from './backup/backup-handlers.ts'
+import { DamageReporter, LocalCopyGuard } from './common/damage-reporter.ts'
+import { LogUploader } from './common/log-uploader.ts'
+import type { StoreContext } from './common/store-context.ts'
+import { StoreProbe } from './common/store-probe.ts'
+import { ObjectStores, type RemoteReadContext } from './reads/object-stores.ts'
 import { RemoteHistory } from './reads/remote-history.ts'
 import { RemoteReads } from './reads/remote-reads.ts'
-import type { RestoreContext } from './restore/restore-context.ts'
+import { RemovalChecks } from './removal-checks.ts'
 import { RestoreManager } from './restore/restore-manager.ts'
-import { storeProblems, temporaryStoreProblem } from './store-problems.ts'
-import { addTakeoverHandlers, type TakeoverContext } from './takeover/takeover-handlers.ts'
-import { LogUploader } from './tiering/log-uploader.ts'
+import { StoreChecker } from './store-checker.ts'
+import { backupProblems, historyProblems, storeProblems, temporaryStoreProblem } from './store-problems.ts'
+import { addTakeoverHandlers } from './store-takeover.ts'
 import { ObjectCollector } from './tiering/object-collector.ts'
-import { StoreProbe, type StoreProbeOptions } from './tiering/store-probe.ts'
-import { TieringManager, type TieringManagerOptions } from './tiering/tiering-manager.ts'
+import { TieringManager } from './tiering/tiering-manager.ts'
 
 /** The components that partitions read through, which must therefore exist before them. */
 export interface RemoteReaders {
@@ -37,111 +35,98 @@ export interface RemoteReaders {
   readonly history: RemoteHistory
 }
 
-export interface ReaderHooks {
-  readonly onLoaded: (key: PartitionKey) => void
-  /** A function, because the storage is constructed after the partitions. It exists before the first read. */
-  readonly storage: () => Pick<RemoteStorage, 'damage' | 'copyGuard'>
-}
-
+/**
+ * @param onLoaded wakes the partition's parked fetches
+ * @param storage a function, because the storage is constructed after the partitions. It exists before the first read.
+ */
 export function createRemoteReaders(
-  {
-    environment,
-    tasks,
-    settings,
-    newestImage,
-  }: Pick<FeatureContext, 'environment' | 'tasks' | 'settings' | 'newestImage'>,
-  buffers: ReadBuffers,
-  { onLoaded, storage }: ReaderHooks,
+  broker: BrokerContext,
+  onLoaded: (key: PartitionKey) => void,
+  storage: () => RemoteStorage,
 ): RemoteReaders {
-  const onDamage = (target: TopicPartition, offset: Offset | null): void =>
-    storage().damage.suspect(target, offset)
-  const stores = new ObjectStores({ environment, settings })
-  const reader = new RemoteLogReader({ environment, cacheBytes: settings.remote.cacheBytes, buffers })
-  const remoteReads = new RemoteReads({
+  const { environment, settings, directory } = broker
+  const stores = new ObjectStores(broker)
+  const reader = new RemoteLogReader({
     environment,
-    reader,
-    tasks,
-    objectsOf: ({ topicId, partition }) => partitionObjectsOf(stores, newestImage(), topicId, partition),
-    onLoaded,
-    onDamage,
+    cacheBytes: settings.remote.cacheBytes,
+    buffers: directory.readBuffers,
   })
-  const history = new RemoteHistory({
-    environment,
+  const context: RemoteReadContext = {
+    ...broker,
     stores,
     reader,
-    onDamage,
-    beforeDiscard: (log) => storage().copyGuard.beforeDiscard(log),
-  })
+    onDamage: (target, offset) => storage().damage.suspect(target, offset),
+  }
+  const remoteReads = new RemoteReads(context, onLoaded)
+  const history = new RemoteHistory(context, (log) => storage().copyGuard.beforeDiscard(log))
   return { stores, reader, remoteReads, history }
 }
 
-export interface RemoteStorageOptions
-  extends FeatureContext,
-    RemoteReaders,
-    Pick<StoreProbeOptions, 'location'>,
-    Pick<TieringManagerOptions, 'queueRetention'>,
-    Pick<RestoreContext, 'groups' | 'timers' | 'spareBytes' | 'isSidelined'> {}
-
 export class RemoteStorage implements BrokerFeature {
   readonly readers: RemoteReaders
-  /** Decides whether this broker may rely on its store. */
   readonly probe: StoreProbe
   /** Deletes the objects to which no remote log and no backup refers. */
   readonly collector: ObjectCollector
   readonly tiering: TieringManager
   readonly restores: RestoreManager
-  /** Records missing or corrupt objects in the metadata, which starts their repair. */
   readonly damage: DamageReporter
-  /** Confirms that the store has records before a replica deletes its own copy of them. */
   readonly copyGuard: LocalCopyGuard
   /** Looks for missing or corrupt objects in the background. */
   readonly checker: StoreChecker
-  readonly #backups: Backups
-  /** Tells the controller whether a replica that is to be removed has the last intact copy of a record. */
-  readonly #removalChecks: RemovalChecks
-  readonly #cacheLimitBytes: number
-  readonly #context: TakeoverContext
+  readonly #backups: BackupChores
+  readonly #context: StoreContext
   /** The store's URL if the system may erase the store but keep the data directory, which deserves a warning; otherwise null. */
   readonly #temporaryUrl: string | null
 
-  constructor(options: RemoteStorageOptions) {
-    this.readers = options
-    this.#cacheLimitBytes = options.settings.remote.cacheBytes
-    this.probe = new StoreProbe(options)
-    const uploader = new LogUploader(options, options.reader.buffers)
-    this.damage = new DamageReporter({ ...options, tasks: options.tasks.child() })
-    this.copyGuard = new LocalCopyGuard(options.environment, this.damage)
-    const context = {
-      ...options,
-      probe: this.probe,
+  constructor(
+    feature: FeatureContext,
+    readers: RemoteReaders,
+    others: Pick<StoreContext, 'groups' | 'timers' | 'queueRetention'>,
+  ) {
+    const { environment, directory, tasks } = feature
+    const { stores, reader } = readers
+    this.readers = readers
+    this.probe = new StoreProbe(feature, stores)
+    const uploader = new LogUploader(feature)
+    this.damage = new DamageReporter({ ...feature, tasks: tasks.child() }, stores)
+    this.copyGuard = new LocalCopyGuard(environment, this.damage)
+    const { probe, damage, copyGuard } = this
+    const context: StoreContext = {
+      ...feature,
+      ...others,
+      stores,
+      reader,
+      probe,
       uploader,
-      damage: this.damage,
-      copyGuard: this.copyGuard,
+      damage,
+      copyGuard,
     }
     this.#context = context
-    const url = options.stores.own?.url
+    const url = stores.own?.url
     // The disks of a test cluster are in memory, and outlast no store.
-    const hasRealDisk = options.environment.fileSystem?.identify !== undefined
-    const isTemporary = url !== undefined && hasRealDisk && isTemporaryStore(url, options.location.dataPath)
+    const hasRealDisk = environment.fileSystem?.identify !== undefined
+    const isTemporary = url !== undefined && hasRealDisk && isTemporaryStore(url, directory.path)
     this.#temporaryUrl = isTemporary ? url : null
-    this.checker = new StoreChecker({ ...context, tasks: options.tasks.child() })
+    this.checker = new StoreChecker({ ...context, tasks: tasks.child() })
     this.tiering = new TieringManager(context)
-    this.#removalChecks = new RemovalChecks(options, this.copyGuard)
-    this.#backups = new Backups(context)
+    this.#backups = new BackupChores(context)
     this.restores = new RestoreManager(context)
     // The collector waits for reads in flight before it deletes. It gets its own task scope, so that no other component can end that wait
     // early.
-    this.collector = new ObjectCollector({ ...context, tasks: options.tasks.child() })
+    this.collector = new ObjectCollector({ ...context, tasks: tasks.child() })
   }
 
   memory(): FeatureMemory {
     return {
-      remote_reads: { usedBytes: this.readers.reader.stats.cachedBytes, limitBytes: this.#cacheLimitBytes },
+      remote_reads: {
+        usedBytes: this.readers.reader.stats.cachedBytes,
+        limitBytes: this.#context.settings.remote.cacheBytes,
+      },
     }
   }
 
   *problems(): Iterable<NodeFinding> {
-    yield* storeProblems({ probe: this.probe, collector: this.collector, temporaryUrl: this.#temporaryUrl })
+    yield* storeProblems(this.probe, this.collector, this.#temporaryUrl)
     yield* this.tiering.problems()
     yield* historyProblems(this.#context.image(), { canRepair: !this.probe.hasFailed })
     yield* backupProblems(this.#context.image())
@@ -167,8 +152,8 @@ export class RemoteStorage implements BrokerFeature {
   addHandlers(router: AuthorizingRouter): void {
     this.probe.addHandlers(router)
     addTakeoverHandlers(router, this.#context)
-    this.#backups.addHandlers(router)
-    this.#removalChecks.addHandlers(router)
+    addBackupHandlers(router, this.#context)
+    new RemovalChecks(this.#context).addHandlers(router)
     this.checker.addHandlers(router)
     this.restores.addHandlers(router)
   }

@@ -31,7 +31,7 @@ import {
 } from '../../model/ids.ts'
 import type { RemoteLog } from '../../model/object-storage/remote-log.ts'
 import type { BrokerContext } from '../cluster/broker-context.ts'
-import type { PartitionHistory } from '../object-storage/reads/partition-history.ts'
+import type { PartitionHistory } from '../object-storage/reads/remote-history.ts'
 import { ImagePublisher } from './image-publisher.ts'
 import { LocalLogs, type LocalPartitionAssignment } from './local-logs.ts'
 import type { LogConflicts } from './log-conflicts.ts'

@@ -19,7 +19,7 @@ import { untrustedRanges } from '../../model/object-storage/log-damage.ts'
 import type { RemoteLog } from '../../model/object-storage/remote-log.ts'
 import type { BrokerContext } from '../cluster/broker-context.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import type { PartitionHistory } from '../object-storage/reads/partition-history.ts'
+import type { PartitionHistory } from '../object-storage/reads/remote-history.ts'
 
 export interface RemoteTargetState {
   readonly remoteLog: RemoteLog

@@ -24,7 +24,7 @@ import {
   type ResponseMemoryReservation,
   retainedBytes,
 } from '../fetch/response-memory-budget.ts'
-import { isStoreUnavailable, toConsumerError } from '../object-storage/reads/read-errors.ts'
+import { isStoreUnavailable, toConsumerError } from '../object-storage/reads/remote-reads.ts'
 import { fairShare, type MemberDemand } from './fair-share.ts'
 import type { ParkedShareFetch } from './fetch-turns.ts'
 import type { PartitionRotation } from './partition-rotation.ts'

@@ -42,7 +42,7 @@ import {
   shareStateAt,
 } from '../../model/queues/share-state.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
-import { toConsumerError } from '../object-storage/reads/read-errors.ts'
+import { toConsumerError } from '../object-storage/reads/remote-reads.ts'
 import type { ParkedFetches, PartitionWatcher } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { Partition } from '../partition/partition.ts'

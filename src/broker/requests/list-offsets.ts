@@ -12,7 +12,7 @@ import { type LeaderEpoch, type Offset, partitionKey } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import { ErasureLookup, unerased } from '../key-filter/unerased-log.ts'
-import { toConsumerError } from '../object-storage/reads/read-errors.ts'
+import { toConsumerError } from '../object-storage/reads/remote-reads.ts'
 import {
   estimatedEnd,
   HIDDEN_READ_MAX_BYTES,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { listBackupsPolicy } from '../../../src/broker/object-storage/backup/backups.ts'
+import { listBackupsPolicy } from '../../../src/broker/object-storage/backup/backup-handlers.ts'
 import type { Permissions } from '../../../src/security/acl/permissions.ts'
 
 describe('the policy of list-backups', () => {

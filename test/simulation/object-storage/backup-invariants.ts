@@ -1,6 +1,6 @@
 // Checks each backup at the moment at which the metadata calls it complete.
 import type { Clock } from '../../../src/base/clock.ts'
-import { restoredBatches } from '../../../src/broker/object-storage/reads/restored-batches.ts'
+import { restoredBatches } from '../../../src/broker/object-storage/reads/remote-history.ts'
 import { decodeRecord } from '../../../src/core/groups/record-format.ts'
 import type { ClusterImage } from '../../../src/core/metadata/cluster-image.ts'
 import { partitionDirectory } from '../../../src/core/object-storage/object-names.ts'

@@ -30,13 +30,14 @@ import { describeAffected } from '../../../model/object-storage/backup-damage.ts
 import {
   type BackupManifest,
   type BackupState,
+  backupIdOf,
   isUploading,
   newBackupToken,
 } from '../../../model/object-storage/backup-state.ts'
 import { isBeingCreated } from '../../../model/object-storage/restore-state.ts'
 import type { NodeFinding } from '../../../model/problems.ts'
-import { type BackupContext, beginBackup, commitBackupChange, readyCatalog } from './backup-context.ts'
-import { BackupRun } from './backup-run.ts'
+import { readyCatalog, type StoreContext } from '../common/store-context.ts'
+import { BackupRun, commitBackupChange } from './backup-run.ts'
 
 const RETRY_MS = 2_000
 /** How long a scheduled backup may fail to start before that is a problem. */
@@ -45,7 +46,7 @@ const START_GRACE_MS = 60_000
 const RECHECK: Backoff = { baseMs: 5_000, maxMs: 10 * 60_000 }
 
 export class BackupChores {
-  readonly #context: BackupContext
+  readonly #context: StoreContext
   readonly #loop: TaskLoop
   readonly #warnings: RateLimitedLog
   #run: BackupRun | null = null
@@ -55,7 +56,7 @@ export class BackupChores {
   /** The part of the metadata and the settings that the chores depend on. Progress reports do not change it. */
   #inputs = ''
 
-  constructor(context: BackupContext) {
+  constructor(context: StoreContext) {
     this.#context = context
     this.#loop = context.tasks.whenWoken(
       { name: 'backup-chores', onError: { retry: VltavaError, backoff: RETRY_MS } },
@@ -64,6 +65,7 @@ export class BackupChores {
     this.#warnings = new RateLimitedLog(context.environment)
   }
 
+  /** Call after the settings have followed the image. */
   onImage(): void {
     const { settings, image } = this.#context
     const isOnDuty = this.#isOnDuty
@@ -303,4 +305,23 @@ function unusedFiles(backup: BackupState | undefined, names: readonly string[]):
       ? []
       : unmarked.filter((name) => name !== MANIFEST_NAME && name !== backup.manifest?.contents)
   return unmarked.length < names.length ? [...unmarked, DELETION_MARK_NAME] : unmarked
+}
+
+/** Begins a backup whose id contains the random `token`. Resolves to its id, or to that of another backup that is already running. */
+export async function beginBackup(
+  context: StoreContext,
+  {
+    token,
+    isScheduled,
+    isFull,
+  }: { readonly token: string; readonly isScheduled: boolean; readonly isFull: boolean },
+): Promise<string> {
+  await context.probe.requireReady()
+  const startedAtMs = Math.max(0, Math.floor(context.environment.clock.wallMs()))
+  return await commitBackupChange(context, backupIdOf(startedAtMs, token), {
+    type: 'begin',
+    isScheduled,
+    isFull,
+    startedAtMs,
+  })
 }

@@ -12,31 +12,45 @@ import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import type { TaskScope } from '../../../base/async/task-scope.ts'
 import type { Backoff } from '../../../base/backoff.ts'
 import { groupBy } from '../../../base/group-by.ts'
-import { partitionOf } from '../../../core/metadata/cluster-image.ts'
+import { EMPTY_IMAGE, partitionOf } from '../../../core/metadata/cluster-image.ts'
 import { topicConfigOf } from '../../../core/metadata/settings/topic-configs.ts'
 import {
   backUpPartition,
+  changeBackup,
   type UploadStep,
 } from '../../../formats/protocol/object-storage/backup-peer-apis.ts'
 import type { BackupRef } from '../../../io/object-storage/backups/backup-catalog.ts'
-import { CHECKPOINT_FILE, CONTENTS_FILE } from '../../../io/object-storage/backups/backup-format.ts'
-import { VltavaError } from '../../../model/errors.ts'
-import { type MetadataOffset, type PartitionKey, partitionKey } from '../../../model/ids.ts'
-import { ALL_OFFSETS } from '../../../model/object-storage/backup-damage.ts'
-import type { StablePrefix } from '../../../model/object-storage/backup-partition.ts'
 import {
+  type BackupContents,
+  CHECKPOINT_FILE,
+  CONTENTS_FILE,
+} from '../../../io/object-storage/backups/backup-format.ts'
+import { isDamage } from '../../../io/object-storage/log/range-check.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { type LeaderEpoch, type MetadataOffset, type PartitionKey, partitionKey } from '../../../model/ids.ts'
+import { ALL_OFFSETS, summarizeAffected } from '../../../model/object-storage/backup-damage.ts'
+import type { BackupPartition, StablePrefix } from '../../../model/object-storage/backup-partition.ts'
+import {
+  type BackupChange,
+  type BackupManifest,
   type BackupProgress,
   type BackupState,
   newBackupToken,
   problemText,
 } from '../../../model/object-storage/backup-state.ts'
 import { emptyRange } from '../../../model/object-storage/remote-log.ts'
-import { type ClusterCut, ClusterCutter, type CutPartition, partitionName } from '../../cut/cluster-cut.ts'
+import { isInternalTopicName, TRANSACTIONS_TOPIC } from '../../../model/topic-name.ts'
+import {
+  type ClusterCut,
+  ClusterCutter,
+  type CutPartition,
+  type OutagePolicy,
+  partitionName,
+} from '../../cut/cluster-cut.ts'
 import { PEER_TIMEOUT } from '../../cut/partition-cut.ts'
-import { contentsOf, loadPrefixes, manifestOf, type UploadedPartition } from './backup-contents.ts'
-import { type BackupContext, commitBackupChange, readyCatalog } from './backup-context.ts'
-import { DamageHandling, damagedInBackupsSince } from './damage-handling.ts'
-import { Outages } from './outages.ts'
+import { requireApplied } from '../../feature/broker-feature.ts'
+import { readyCatalog, type StoreContext } from '../common/store-context.ts'
+import { DamageHandling, damagedInBackupsSince, requestStoreCheck } from './damage-handling.ts'
 
 export const UPLOADS_PER_LEADER = 4
 /**
@@ -55,8 +69,13 @@ const NO_LEADER: ReadonlySet<string> = new Set([
   'OFFSET_NOT_AVAILABLE',
 ])
 
+interface UploadedPartition extends BackupPartition {
+  /** The leader epoch in which the partition's last object was uploaded. */
+  readonly leaderEpoch: LeaderEpoch
+}
+
 export class BackupRun {
-  readonly #context: BackupContext
+  readonly #context: StoreContext
   readonly #backup: BackupState
   readonly #ref: BackupRef
   readonly #tasks: TaskScope
@@ -74,7 +93,7 @@ export class BackupRun {
   #prefixesAsOf: MetadataOffset = 0
   #progressedAtMs: number
 
-  constructor(context: BackupContext, backup: BackupState) {
+  constructor(context: StoreContext, backup: BackupState) {
     this.#context = context
     this.#backup = backup
     this.#ref = { clusterId: context.image().clusterId!, backupId: backup.backupId }
@@ -82,11 +101,12 @@ export class BackupRun {
     this.#progress = { ...backup.progress }
     this.#progressedAtMs = this.#nowMs()
     this.#outages = new Outages(context)
-    this.#damage = new DamageHandling(context, {
-      isFull: backup.isFull,
-      retry: (step) => this.#retry(step),
-      sleep: (delayMs) => this.#tasks.sleep(delayMs).then(() => this.#throwIfStopped()),
-    })
+    this.#damage = new DamageHandling(
+      context,
+      backup.isFull,
+      (step) => this.#retry(step),
+      (delayMs) => this.#tasks.sleep(delayMs).then(() => this.#throwIfStopped()),
+    )
   }
 
   get backupId(): string {
@@ -229,7 +249,7 @@ export class BackupRun {
   async #requestStep(
     target: CutPartition,
     key: PartitionKey,
-  ): Promise<(UploadStep & Pick<CutPartition, 'leaderEpoch'>) | 'cut-again' | 'no-leader' | 'omit' | null> {
+  ): Promise<(UploadStep & { leaderEpoch: LeaderEpoch }) | 'cut-again' | 'no-leader' | 'omit' | null> {
     const { topicId, partition, cut } = target
     const request = {
       backupId: this.backupId,
@@ -375,4 +395,153 @@ function omittedPartition({ topicId, partition, leaderEpoch, cut }: CutPartition
 
 function stoppedError(): VltavaError {
   return new VltavaError('ABORTED', 'This broker no longer runs the backup.')
+}
+
+/** Asks the controller to change a backup's state. Resolves to the backup id in its response, once this broker's image has the outcome. */
+export async function commitBackupChange(
+  context: StoreContext,
+  backupId: string,
+  change: BackupChange,
+): Promise<string> {
+  const timeoutMs = context.settings.controllerRequestTimeoutMs
+  const response = await context.controllerChannel.request(
+    changeBackup,
+    { backupId, change },
+    { timeoutMs, isAdaptive: true },
+  )
+  await requireApplied(context, response.metadataOffset)
+  return response.backupId
+}
+
+/**
+ * Loads the prefixes from this backup's checkpoint (a file with its progress so far), or else, unless it is a full backup, from the latest
+ * complete backup. Their objects stay even if that backup is deleted now, because no garbage is collected while a backup is running. If the
+ * files are unreadable for good, it returns no prefixes, and the backup reuses no earlier upload.
+ * The prefixes include no object that was known to be damaged at `metadataOffset`.
+ */
+async function loadPrefixes(
+  context: StoreContext,
+  { backupId, isFull, progress }: BackupState,
+): Promise<{ readonly prefixes: Map<PartitionKey, StablePrefix>; readonly metadataOffset: MetadataOffset }> {
+  const catalog = await readyCatalog(context)
+  const { clusterId, backups } = context.image()
+  const previous = [...backups.values()].findLast(({ status }) => status === 'complete')?.manifest
+  const metadataOffset = previous?.metadataOffset ?? 0
+  try {
+    if (progress.checkpoint !== null) {
+      const resumed = await catalog.read(
+        { clusterId: clusterId!, backupId },
+        progress.checkpoint,
+        CHECKPOINT_FILE,
+      )
+      if (resumed !== null) return { prefixes: new Map(resumed), metadataOffset }
+    }
+    const partitions = isFull || !previous ? [] : (await catalog.readContents(previous)).partitions
+    const prefixes = new Map(
+      partitions.flatMap(({ topicId, partition, prefix }) =>
+        prefix === null ? [] : [[partitionKey(topicId, partition), prefix]],
+      ),
+    )
+    return { prefixes, metadataOffset }
+  } catch (error) {
+    if (!(error instanceof VltavaError) || error.retriable) throw error
+    context.environment.log.warn('backup-not-incremental', { backupId, reason: error.message })
+    if (isDamage(error)) await requestStoreCheck(context)
+    return { prefixes: new Map(), metadataOffset }
+  }
+}
+
+/**
+ * Builds the contents: the metadata image and each partition's objects. The image is that of the cut, without the transaction topic and
+ * without the state of this cluster's backups, restores and store ownership.
+ * Each partition gets the leader epoch of its last upload, which can be later than its epoch at the cut. A restored partition starts above
+ * the epoch in this image, and recognizes the backup's objects by the lower epochs in their names.
+ */
+function contentsOf({ image }: ClusterCut, uploaded: readonly UploadedPartition[]): BackupContents {
+  const byKey = new Map(uploaded.map((each) => [partitionKey(each.topicId, each.partition), each]))
+  const topics = [...image.topics.values()]
+    .filter(({ name }) => name !== TRANSACTIONS_TOPIC)
+    .map((topic) => ({
+      ...topic,
+      partitions: topic.partitions.map((each) => ({
+        ...each,
+        ...(each.remoteLog?.damage && { remoteLog: { ...each.remoteLog, damage: undefined } }),
+        leaderEpoch: byKey.get(partitionKey(topic.topicId, each.partition))!.leaderEpoch,
+      })),
+    }))
+  const { backups, removedBackups, storeCheck, restores, deletedTopics } = EMPTY_IMAGE
+  return {
+    image: {
+      ...image,
+      storeOwnership: undefined,
+      backups,
+      removedBackups,
+      storeCheck,
+      restores,
+      deletedTopics,
+      topics: new Map(topics.map((topic) => [topic.topicId, topic])),
+      topicIds: new Map(topics.map(({ name, topicId }) => [name, topicId])),
+    },
+    partitions: topics.flatMap(({ topicId, partitions }) =>
+      partitions.map(({ partition }) => byKey.get(partitionKey(topicId, partition))!),
+    ),
+  }
+}
+
+/**
+ * Summarizes the contents. The *omissions* are the offsets that a partial backup lacks, as of a partition that was unavailable at the cut.
+ */
+function manifestOf(
+  fields: Pick<BackupManifest, 'clusterId' | 'backupId' | 'cutAtMs' | 'contents'>,
+  { image, partitions }: BackupContents,
+  { unavailable }: ClusterCut,
+): BackupManifest {
+  const omitted = partitions.flatMap(({ topicId, partition, omitted: offsets }) =>
+    offsets === undefined ? [] : [{ topicId, topic: image.topics.get(topicId)!.name, partition, ...offsets }],
+  )
+  // The contents leave out the transaction topic, so its omission goes first, to be among the few that the manifest names.
+  const coordinator = unavailable.find(({ topic }) => topic.name === TRANSACTIONS_TOPIC)
+  if (coordinator !== undefined)
+    omitted.unshift({
+      topicId: coordinator.topicId,
+      topic: TRANSACTIONS_TOPIC,
+      partition: coordinator.partition,
+      ...ALL_OFFSETS,
+    })
+  return {
+    ...fields,
+    metadataOffset: image.metadataOffset,
+    topicCount: [...image.topicIds.keys()].filter((name) => !isInternalTopicName(name)).length,
+    partitionCount: partitions.length,
+    sizeBytes: partitions.reduce((sum, { range }) => sum + range.sizeBytes, 0),
+    ...(omitted.length > 0 && { omissions: summarizeAffected(omitted) }),
+    hasErasureJournal: true,
+  }
+}
+
+/** How long a backup waits for a partition's leader. A failover or a quick restart takes less, and should not make a backup partial. */
+const OUTAGE_PATIENCE_MS = 30_000
+
+/** Tracks how long each partition has had no leader that can serve the backup, and decides when to leave it out. */
+class Outages implements OutagePolicy {
+  readonly #context: StoreContext
+  readonly #sinceMs = new Map<PartitionKey, number>()
+
+  constructor(context: StoreContext) {
+    this.#context = context
+  }
+
+  /** Returns whether the backup has waited long enough for the partition. */
+  noteUnavailable(key: PartitionKey): boolean {
+    const { environment, settings } = this.#context
+    const nowMs = environment.clock.monotonicMs()
+    const sinceMs = this.#sinceMs.get(key) ?? nowMs
+    this.#sinceMs.set(key, sinceMs)
+    // A backup fails after `stallTimeoutMs` without progress, so leave the partition out well before that.
+    return nowMs >= sinceMs + Math.min(OUTAGE_PATIENCE_MS, settings.backup.stallTimeoutMs / 2)
+  }
+
+  noteAvailable(key: PartitionKey): void {
+    this.#sinceMs.delete(key)
+  }
 }

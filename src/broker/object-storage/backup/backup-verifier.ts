@@ -33,7 +33,7 @@ import {
 } from '../../../model/object-storage/backup-damage.ts'
 import { type BackupManifest, problemText } from '../../../model/object-storage/backup-state.ts'
 import { describeRanges, type OffsetRange } from '../../../model/object-storage/offset-ranges.ts'
-import { type BackupContext, readyStore } from './backup-context.ts'
+import { readyStore, type StoreContext } from '../common/store-context.ts'
 
 /** The bytes that one step reads. The client sees progress after each step, which is every few seconds. */
 const STEP_BYTES = 256 * 1024 * 1024
@@ -61,11 +61,11 @@ interface Damage extends AffectedPartition {
 }
 
 export class BackupVerifier {
-  readonly #context: BackupContext
+  readonly #context: StoreContext
   /** The backup of the last step, so that the next step of the same verification need not read its list of partitions again. */
   #lastOpened: OpenBackup | null = null
 
-  constructor(context: BackupContext) {
+  constructor(context: StoreContext) {
     this.#context = context
   }
 

@@ -20,7 +20,7 @@ import { untrustedRanges } from '../../../model/object-storage/log-damage.ts'
 import { overlaps } from '../../../model/object-storage/offset-ranges.ts'
 import type { RemoteLog } from '../../../model/object-storage/remote-log.ts'
 import type { CutPartition } from '../../cut/cluster-cut.ts'
-import { type BackupContext, readyStore } from './backup-context.ts'
+import { readyStore, type StoreContext } from '../common/store-context.ts'
 
 const POLL_MS = 100
 /** How long a backup waits for a repair, of objects or of a corrupt local log, that shows no progress. A full backup waits longer. */
@@ -28,13 +28,7 @@ const PATIENCE_MS = 60_000
 /** After this number of cuts, a damaged partition is left out instead of causing another cut. So damage cannot fail the whole backup. */
 const CUTS_MAX = 4
 
-export interface DamageHandlingOptions {
-  readonly isFull: boolean
-  /** Repeats a step, and counts its success as progress. */
-  readonly retry: <T>(step: () => Promise<T>) => Promise<T>
-  /** Throws once the backup has stopped. */
-  readonly sleep: (delayMs: number) => Promise<void>
-}
+type Retry = <T>(step: () => Promise<T>) => Promise<T>
 
 /**
  * What to do about an upload step that failed. `start-over` uploads the partition again without reusing earlier objects. `cut-again` makes
@@ -43,16 +37,27 @@ export interface DamageHandlingOptions {
 export type Reaction = 'retry' | 'start-over' | 'cut-again' | 'omit'
 
 export class DamageHandling {
-  readonly #context: BackupContext
-  readonly #options: DamageHandlingOptions
+  readonly #context: StoreContext
+  readonly #isFull: boolean
+  /** Repeats a step, and counts its success as progress. */
+  readonly #retry: Retry
+  /** Throws once the backup has stopped. */
+  readonly #sleep: (delayMs: number) => Promise<void>
   /** The partitions whose earlier objects were found damaged. Each starts over only once. */
   readonly #restarted = new Set<PartitionKey>()
   readonly #corruptSinceMs = new Map<PartitionKey, number>()
   #cutCount = 0
 
-  constructor(context: BackupContext, options: DamageHandlingOptions) {
+  constructor(
+    context: StoreContext,
+    isFull: boolean,
+    retry: Retry,
+    sleep: (delayMs: number) => Promise<void>,
+  ) {
     this.#context = context
-    this.#options = options
+    this.#isFull = isFull
+    this.#retry = retry
+    this.#sleep = sleep
   }
 
   get mayCutAgain(): boolean {
@@ -62,9 +67,8 @@ export class DamageHandling {
   /** Resolves when the leaders have repaired what they can. A full backup first reads the tiered objects, which it will share. */
   async beforeCut(): Promise<void> {
     const { environment, image, freshImage } = this.#context
-    const { isFull, retry, sleep } = this.#options
-    if (++this.#cutCount === 1 && isFull)
-      for (const target of tieredPartitions(await retry(freshImage))) await this.#check(target, true)
+    if (++this.#cutCount === 1 && this.#isFull)
+      for (const target of tieredPartitions(await this.#retry(freshImage))) await this.#check(target, true)
     let seen = { text: '', atMs: 0 }
     for (;;) {
       const pending = tieredPartitions(image()).flatMap((target) => target.damage?.damaged ?? [])
@@ -72,7 +76,7 @@ export class DamageHandling {
       const text = JSON.stringify(pending)
       if (text !== seen.text) seen = { text, atMs: nowMs }
       if (pending.length === 0 || nowMs >= seen.atMs + this.#patienceMs) return
-      await sleep(POLL_MS)
+      await this.#sleep(POLL_MS)
     }
   }
 
@@ -112,7 +116,7 @@ export class DamageHandling {
 
   get #patienceMs(): number {
     const limitMs = this.#context.settings.backup.stallTimeoutMs / 2
-    return this.#options.isFull ? limitMs : Math.min(limitMs, PATIENCE_MS)
+    return this.#isFull ? limitMs : Math.min(limitMs, PATIENCE_MS)
   }
 
   /**
@@ -121,7 +125,7 @@ export class DamageHandling {
    */
   async #check({ topicId, partition }: TopicPartition, readsRecords: boolean): Promise<void> {
     const { environment, image, damage: reporter } = this.#context
-    const { retry } = this.#options
+    const retry = this.#retry
     const remoteLog = partitionOf(image(), { topicId, partition })?.remoteLog
     if (remoteLog === undefined || remoteLog.source !== null) return
     const store = withReadsThrough(await retry(() => readyStore(this.#context)), retry)
@@ -151,7 +155,7 @@ export function damagedInBackupsSince(
 }
 
 /** Requests a check of all objects, to learn which backups share an unreadable object. If the request fails, the backup goes on. */
-export async function requestStoreCheck({ damage, environment }: BackupContext): Promise<void> {
+export async function requestStoreCheck({ damage, environment }: StoreContext): Promise<void> {
   await damage.report({ type: 'check-requested' }).catch((error: unknown) => {
     if (!(error instanceof VltavaError)) throw error
     environment.log.warn('remote-damage-not-recorded', { reason: error.message })

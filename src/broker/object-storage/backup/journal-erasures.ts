@@ -8,11 +8,11 @@ import { ErasureJournal } from '../../../io/object-storage/backups/erasure-journ
 import { markersBetween } from '../../../io/storage/keys/indexed-records.ts'
 import type { KeyIndex } from '../../../io/storage/keys/key-index.ts'
 import { VltavaError } from '../../../model/errors.ts'
+import type { BrokerContext } from '../../cluster/broker-context.ts'
 import { toPartitionError } from '../../common/partition-error.ts'
-import type { FeatureContext } from '../../feature/broker-feature.ts'
 import { isCommitted, unconfirmed } from '../../keys/erasure-outcomes.ts'
+import type { StoreContext } from '../common/store-context.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
-import type { BackupContext } from './backup-context.ts'
 
 const ERASURES_PER_NOTE = 1_000
 /** Only an erasure that is repeated needs its id. */
@@ -20,20 +20,16 @@ const UNUSED_ID = Uint8Array.of(0)
 
 type Response = ResponseOf<typeof eraseKeys>
 
-interface JournalContext extends Pick<FeatureContext, 'environment' | 'newestImage'> {
-  readonly stores: Pick<ObjectStores, 'own' | 'isCopy'>
-}
-
 /**
  * Call it once the markers are committed. A backup whose cut lacks a marker is then in the metadata, because a leader applies the metadata
  * of a cut before it takes part. If the journal cannot be written, the outcome is `unknown`, and the client's retry writes it.
  */
 export async function journalErasures(
-  context: JournalContext,
+  { environment, newestImage }: BrokerContext,
+  stores: ObjectStores,
   request: RequestOf<typeof eraseKeys>,
   response: Response,
 ): Promise<Response> {
-  const { environment, stores, newestImage } = context
   const { clusterId, backups, topics } = newestImage()
   const backupIds = [...backups.values()]
     .filter(({ status }) => status !== 'failed')
@@ -78,7 +74,7 @@ export async function journalErasures(
  * the backup may have them. The notes let the restore of such a topic refuse them, even if the markers are gone by then.
  */
 export async function journalRecentErasures(
-  { environment: { clock, cpu, random }, stores, image, settings }: BackupContext,
+  { environment: { clock, cpu, random }, stores, image, settings }: StoreContext,
   index: KeyIndex,
   { backupId, topicId, partition, cut }: RequestOf<typeof backUpPartition>,
 ): Promise<void> {

@@ -18,7 +18,6 @@ import {
   updateRange,
   type WrittenObject,
 } from '../../../io/object-storage/log/object-writer.ts'
-import type { RemoteLogReader } from '../../../io/object-storage/log/remote-log-reader.ts'
 import { offsetAfter } from '../../../io/storage/segment/tail-cache.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { type Offset, partitionKey } from '../../../model/ids.ts'
@@ -28,18 +27,13 @@ import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
 import { requireCurrentLeader } from '../../cut/partition-cut.ts'
 import type { LeaderRole } from '../../partition/leader-role.ts'
 import { holdsLetters } from '../../upkeep/stored-letters.ts'
-import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
-import { type LogUploader, readForUpload } from '../tiering/log-uploader.ts'
-import type { BackupContext } from './backup-context.ts'
+import { type LogUploader, readForUpload } from '../common/log-uploader.ts'
+import type { StoreContext } from '../common/store-context.ts'
+import { partitionObjectsOf } from '../reads/object-stores.ts'
 import { journalRecentErasures } from './journal-erasures.ts'
 
-export interface PartitionBackupContext extends BackupContext {
-  readonly reader: RemoteLogReader
-  readonly uploader: Pick<LogUploader, 'upload'>
-}
-
 interface Upload extends ManifestContext {
-  readonly uploader: Pick<LogUploader, 'upload'>
+  readonly uploader: LogUploader
   readonly role: LeaderRole
   readonly cut: PartitionCut
   /** Throws if the backup or the leadership has ended, or the log has changed below the cut. */
@@ -51,7 +45,7 @@ interface Upload extends ManifestContext {
  * if there is none to reuse. The outcome `outdated` means that the log has changed so that the backup needs a new cut.
  */
 export async function takeUploadStep(
-  context: PartitionBackupContext,
+  context: StoreContext,
   request: RequestOf<typeof backUpPartition>,
 ): Promise<UploadStep> {
   const { environment, stores, reader, uploader, image } = context
@@ -99,7 +93,7 @@ export async function takeUploadStep(
  * the offset below which records may have been removed, and so makes the next backup upload the partition again. But a later removal of a
  * letter below that offset raises nothing.
  */
-async function mayLoseLettersUnnoticed({ image }: BackupContext, { log }: LeaderRole): Promise<boolean> {
+async function mayLoseLettersUnnoticed({ image }: StoreContext, { log }: LeaderRole): Promise<boolean> {
   if (log.compaction.compactedBelow <= log.logStartOffset) return false
   // Ignore the key index, because the topic may have got it after a letter was removed.
   return await holdsLetters({ name: image().topics.get(log.topicId)?.name ?? '', hasKeyIndex: false }, log)

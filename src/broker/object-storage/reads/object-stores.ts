@@ -1,28 +1,38 @@
+// The object stores of one broker, and where in them the objects of a partition are.
+
+import { assert } from '../../../base/assert.ts'
 import { type Bytes, equalBytes } from '../../../base/bytes.ts'
-import type { StoreSettings } from '../../../core/metadata/settings/current-settings.ts'
+import { type ClusterImage, partitionOf } from '../../../core/metadata/cluster-image.ts'
+import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
+import { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
+import type { RemoteLogReader } from '../../../io/object-storage/log/remote-log-reader.ts'
 import {
   bodyBytes,
   closedError,
   isRefusal,
   type ObjectStore,
-  type OpenObjectStore,
   type StoreOperation,
   type StreamedBody,
   zeroPerOperation,
 } from '../../../io/object-storage/store/object-store.ts'
 import { parseStoreUrl } from '../../../io/object-storage/store/store-url.ts'
 import { VltavaError } from '../../../model/errors.ts'
+import type { Offset, PartitionIndex, TopicId, TopicPartition } from '../../../model/ids.ts'
+import type { BrokerContext } from '../../cluster/broker-context.ts'
 
 /** Requests can name any URL, and each open store keeps idle sockets. Beyond this number, unused stores are closed. */
 const OPEN_STORES_MAX = 16
 
-export interface ObjectStoresOptions {
-  readonly environment: { readonly openObjectStore?: OpenObjectStore }
-  readonly settings: { readonly remote: StoreSettings }
+/** What the components share that read partitions from the object store. */
+export interface RemoteReadContext extends BrokerContext {
+  readonly stores: ObjectStores
+  readonly reader: RemoteLogReader
+  /** A read has met a damaged object. A search by timestamp does not know the offset. */
+  readonly onDamage: (target: TopicPartition, offset: Offset | null) => void
 }
 
 /** Totals since the broker started. A call counts once, even if the adapter retries it. */
-export interface StoreCounters {
+interface StoreCounters {
   readonly requests: Record<StoreOperation, number>
   readonly errors: Record<StoreOperation, number>
   uploadedBytes: number
@@ -62,14 +72,14 @@ export class ObjectStores {
     uploadedBytes: 0,
     downloadedBytes: 0,
   }
-  readonly #options: ObjectStoresOptions
+  readonly #context: BrokerContext
   readonly #stores = new Map<string, OpenStore>()
   #gate: StoreGate | null = null
   #isClosed = false
 
-  constructor(options: ObjectStoresOptions) {
-    this.#options = options
-    const { url } = options.settings.remote
+  constructor(context: BrokerContext) {
+    this.#context = context
+    const { url } = context.settings.remote
     this.own = url === null ? null : this.open(url)
     this.ungated = url === null ? null : this.#createHandle(parseStoreUrl(url).url)
   }
@@ -100,7 +110,7 @@ export class ObjectStores {
   #openStore(url: string): OpenStore {
     const known = this.#stores.get(url)
     if (known !== undefined) return known
-    const { environment, settings } = this.#options
+    const { environment, settings } = this.#context
     const adapter = environment.openObjectStore?.(url, settings.remote.access)
     if (adapter === undefined)
       throw new VltavaError('INVALID_CONFIG', `To use ${url}, the node's environment needs openObjectStore.`)
@@ -146,7 +156,7 @@ export class ObjectStores {
       },
       head: (key) => this.#call(url, 'head', (store) => store.head(key)),
       delete: (key) => this.#call(url, 'delete', (store) => store.delete(key)),
-      list: (prefix, options) => this.#call(url, 'list', (store) => store.list(prefix, options)),
+      list: (prefix, context) => this.#call(url, 'list', (store) => store.list(prefix, context)),
       close: () => {},
     }
   }
@@ -184,4 +194,28 @@ async function putOnce(store: ObjectStore, key: string, body: Uint8Array | Strea
     const stored = await store.get(key).catch(() => null)
     if (stored === null || !equalBytes(stored, body)) throw error
   }
+}
+
+/**
+ * Where a partition's objects are according to this image. They are normally in the cluster's `own` store. While a restore from a backup is
+ * copying the partition, its remote log also has a `source`: the backup's directory, in the store that the restore names, where the older
+ * objects still are.
+ */
+export function partitionObjectsOf(
+  stores: ObjectStores,
+  image: ClusterImage,
+  topicId: TopicId,
+  partition: PartitionIndex,
+): PartitionObjects {
+  assert(image.clusterId !== null, 'a cluster with partitions has an id')
+  const own = { store: stores.own, directory: partitionDirectory(image.clusterId, topicId, partition) }
+  const source = partitionOf(image, { topicId, partition })?.remoteLog?.source
+  if (!source) return new PartitionObjects(own)
+  const restore = image.restores.get(source.restoreId)
+  if (restore === undefined)
+    throw new VltavaError(
+      'REMOTE_STORAGE_UNAVAILABLE',
+      `The restore ${source.restoreId} ended before it had copied this partition. Delete the topic and restore it again.`,
+    )
+  return new PartitionObjects({ ...own, source: { ...source, store: stores.open(restore.url) } })
 }

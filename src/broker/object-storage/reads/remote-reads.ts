@@ -6,15 +6,16 @@
 
 import { settledWithin } from '../../../base/async/settled-within.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
-import type { TaskScope } from '../../../base/async/task-scope.ts'
+import type { Clock, Timer } from '../../../base/clock.ts'
 import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
 import type { AbortedTransaction } from '../../../core/log/aborted-transactions.ts'
+import type { WireError } from '../../../formats/protocol/error-schema.ts'
 import { batchSizeOf, nextOffsetOf } from '../../../formats/record/batch-format.ts'
 import type { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
 import { isDamage } from '../../../io/object-storage/log/range-check.ts'
-import type { RemoteLogReader } from '../../../io/object-storage/log/remote-log-reader.ts'
 import type { TimestampAndOffset } from '../../../io/storage/partition-log/timestamp-lookup.ts'
 import type { ReadRange } from '../../../io/storage/segment/tail-cache.ts'
+import { ERRORS, type ErrorName, errorNameForCode } from '../../../model/error-codes.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { type Offset, type PartitionKey, partitionKey, type TopicPartition } from '../../../model/ids.ts'
 import {
@@ -26,8 +27,7 @@ import {
   REMOTE_WAITS_MAX,
 } from '../../../model/object-storage/read-limits.ts'
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
-import type { BrokerEnvironment } from '../../common/broker-environment.ts'
-import { LoadOutcomes } from './load-outcomes.ts'
+import { partitionObjectsOf, type RemoteReadContext } from './object-stores.ts'
 
 /** How long the batches of a load are kept. That is long enough for a consumer that is between two fetches. */
 const LOADED_KEEP_MS = 1_000
@@ -36,19 +36,8 @@ const RETRY_BACKOFF_MS = 500
 const FAILURE_KEEP_MS = 10_000
 const OUTCOME_OVERHEAD_BYTES = 1_024
 
-export interface RemoteReadsOptions {
-  readonly environment: Pick<BrokerEnvironment, 'clock' | 'log'>
-  readonly tasks: TaskScope
-  readonly reader: RemoteLogReader
-  readonly objectsOf: (target: TopicPartition) => PartitionObjects
-  /** Wakes the partition's parked fetches. */
-  readonly onLoaded: (key: PartitionKey) => void
-  /** A read has met a damaged object. A search by timestamp does not know the offset. */
-  readonly onDamage?: (target: TopicPartition, offset: Offset | null) => void
-}
-
 /** Call the methods of `RemoteReads` only while `remoteRange` holds the offsets. */
-export interface TieredLog extends TopicPartition {
+interface TieredLog extends TopicPartition {
   readonly remoteRange: RemoteRange | null
 }
 
@@ -71,7 +60,8 @@ export class RemoteReads {
     'OFFSET_NOT_AVAILABLE',
     'The records are being loaded from the object store; try again.',
   )
-  readonly #options: RemoteReadsOptions
+  readonly #context: RemoteReadContext
+  readonly #onLoaded: (key: PartitionKey) => void
   readonly #warnings: RateLimitedLog
   /** The loads in flight, each with the error of the attempt before it. */
   readonly #loads = new Map<string, VltavaError | undefined>()
@@ -85,15 +75,17 @@ export class RemoteReads {
   #waitCount = 0
   #waitingBytes = 0
 
-  constructor(options: RemoteReadsOptions) {
-    const { clock } = options.environment
-    this.#options = options
-    this.#warnings = new RateLimitedLog(options.environment)
+  /** @param onLoaded wakes the partition's parked fetches */
+  constructor(context: RemoteReadContext, onLoaded: (key: PartitionKey) => void) {
+    const { clock } = context.environment
+    this.#context = context
+    this.#onLoaded = onLoaded
+    this.#warnings = new RateLimitedLog(context.environment)
     this.#loaded = new LoadOutcomes(clock, { keepMs: LOADED_KEEP_MS, maxWeight: REMOTE_LOADED_MAX_BYTES })
     this.#failures = new LoadOutcomes(clock, { keepMs: FAILURE_KEEP_MS, maxWeight: REMOTE_FAILURES_MAX })
     this.#backoffs = new LoadOutcomes(clock, { keepMs: RETRY_BACKOFF_MS, maxWeight: REMOTE_FAILURES_MAX })
     for (const outcomes of [this.#loaded, this.#failures, this.#backoffs])
-      options.tasks.own({ cancel: () => outcomes.clear() })
+      context.tasks.own({ cancel: () => outcomes.clear() })
   }
 
   /**
@@ -105,10 +97,10 @@ export class RemoteReads {
     const loaded = this.#loaded.get(key)
     // Other fetches of this offset get the same outcome.
     if (loaded !== undefined)
-      return withinLimits(loaded, request, (part) => this.#options.reader.buffers.copy(part))
+      return withinLimits(loaded, request, (part) => this.#context.reader.buffers.copy(part))
     const failure = this.#loads.get(key) ?? this.#failures.get(key)
     const needsLoad =
-      !this.#options.tasks.isStopped && !this.#loads.has(key) && this.#backoffs.get(key) === undefined
+      !this.#context.tasks.isStopped && !this.#loads.has(key) && this.#backoffs.get(key) === undefined
     if (needsLoad && this.#loads.size >= REMOTE_LOADING_POSITIONS_MAX)
       this.#awaitingSlot.add(partitionKey(log.topicId, log.partition))
     else if (needsLoad) {
@@ -118,7 +110,7 @@ export class RemoteReads {
         return withinLimits(read, request, (part) => part)
       }
       this.#loads.set(key, failure)
-      this.#options.tasks.spawn({ name: 'object-load', onError: 'fatal' }, (run) =>
+      this.#context.tasks.spawn({ name: 'object-load', onError: 'fatal' }, (run) =>
         this.#finishLoad(log, key, read, run),
       )
     }
@@ -136,7 +128,7 @@ export class RemoteReads {
   async read(log: TieredLog, request: ReadRange): Promise<RemoteBatches> {
     const read = await this.#wait(log, async () => this.#startRead(log, request))
     const result = withinLimits(read, request, (part) => new Uint8Array(part))
-    this.#options.reader.buffers.recycle(read.batches)
+    this.#context.reader.buffers.recycle(read.batches)
     return result
   }
 
@@ -155,20 +147,25 @@ export class RemoteReads {
     log: TieredLog,
     { timeoutMs, ...search }: RemoteSearch & { readonly timestampMs: number },
   ): Promise<TimestampAndOffset | null> {
-    const { reader, objectsOf } = this.#options
+    const { reader } = this.#context
     return this.#wait(
       log,
-      () => this.#reporting(log, null, reader.findTimestamp(objectsOf(log), log.remoteRange!, search)),
+      () => this.#reporting(log, null, reader.findTimestamp(this.#objectsOf(log), log.remoteRange!, search)),
       timeoutMs,
     )
   }
 
   /** Resolves to -1 if no record has a timestamp. */
   maxTimestamp(log: TieredLog, { timeoutMs, endOffset }: RemoteSearch): Promise<number> {
-    const { reader, objectsOf } = this.#options
+    const { reader } = this.#context
     return this.#wait(
       log,
-      () => this.#reporting(log, null, reader.maxTimestamp(objectsOf(log), log.remoteRange!, { endOffset })),
+      () =>
+        this.#reporting(
+          log,
+          null,
+          reader.maxTimestamp(this.#objectsOf(log), log.remoteRange!, { endOffset }),
+        ),
       timeoutMs,
     )
   }
@@ -181,9 +178,9 @@ export class RemoteReads {
     log: TieredLog,
     { offset, maxBytes, atLeastOneBatch }: ReadRange,
   ): RemoteBatches | Promise<RemoteBatches> {
-    const { reader, objectsOf } = this.#options
+    const { reader } = this.#context
     try {
-      const read = reader.read(objectsOf(log), log.remoteRange!, {
+      const read = reader.read(this.#objectsOf(log), log.remoteRange!, {
         offset,
         maxBytes,
         atLeastOneBatch: atLeastOneBatch || 'after-load',
@@ -194,19 +191,24 @@ export class RemoteReads {
     }
   }
 
+  #objectsOf({ topicId, partition }: TieredLog): PartitionObjects {
+    const { stores, newestImage } = this.#context
+    return partitionObjectsOf(stores, newestImage(), topicId, partition)
+  }
+
   #reporting<Result>(log: TieredLog, offset: Offset | null, read: Promise<Result>): Promise<Result> {
     read.catch((error: unknown) => {
-      if (isDamage(error)) this.#options.onDamage?.(log, offset)
+      if (isDamage(error)) this.#context.onDamage(log, offset)
     })
     return read
   }
 
   async #finishLoad(log: TieredLog, key: string, read: Promise<RemoteBatches>, run: TaskRun): Promise<void> {
     const range = log.remoteRange
-    const wake = (): void => this.#options.onLoaded(partitionKey(log.topicId, log.partition))
+    const wake = (): void => this.#onLoaded(partitionKey(log.topicId, log.partition))
     const outcome = await read.catch((thrown: unknown) => this.#explain(thrown, log, range))
     this.#loads.delete(key)
-    if (this.#options.tasks.isStopped) return
+    if (this.#context.tasks.isStopped) return
     if (outcome instanceof VltavaError) {
       run.recordFailure(outcome)
       this.#failures.set(key, outcome)
@@ -228,7 +230,7 @@ export class RemoteReads {
     for (const key of this.#awaitingSlot) {
       if (offerCount-- <= 0) return
       this.#awaitingSlot.delete(key)
-      this.#options.onLoaded(key)
+      this.#onLoaded(key)
     }
   }
 
@@ -247,7 +249,7 @@ export class RemoteReads {
       this.#waitCount--
     })
     this.#waitCount++
-    await settledWithin(this.#options.environment.clock, [result], waitMs)
+    await settledWithin(this.#context.environment.clock, [result], waitMs)
     try {
       if (isSettled) return await result
       const detail = `The object store has not responded within ${waitMs} ms; try again.`
@@ -267,7 +269,7 @@ export class RemoteReads {
       return new VltavaError('OFFSET_NOT_AVAILABLE', 'The objects changed during the read; try again.')
     const { topicId, partition } = log
     const { code, message } = thrown
-    if (!this.#options.tasks.isStopped)
+    if (!this.#context.tasks.isStopped)
       this.#warnings.warn('remote-read-failed', { topicId, partition, code, reason: message }, code)
     // Any other code, such as that of a broker without a store, could make a consumer give up or reset its position.
     return code === 'REMOTE_OBJECT_DAMAGED' ? thrown : new VltavaError('REMOTE_STORAGE_UNAVAILABLE', message)
@@ -302,4 +304,77 @@ function withinLimits(
 
 function busyError(): VltavaError {
   return new VltavaError('SERVER_BUSY', 'Too many requests are waiting for the object store; try again.')
+}
+
+interface Outcome<Value> {
+  readonly value: Value
+  readonly weight: number
+  readonly timer: Timer
+}
+
+/** Keeps the outcomes of reads from the store for a fixed time. Above the weight limit the oldest go early, but never the newest. */
+class LoadOutcomes<Value> {
+  readonly #clock: Clock
+  readonly #limits: { readonly keepMs: number; readonly maxWeight: number }
+  readonly #entries = new Map<string, Outcome<Value>>()
+  #weight = 0
+
+  constructor(clock: Clock, limits: { readonly keepMs: number; readonly maxWeight: number }) {
+    this.#clock = clock
+    this.#limits = limits
+  }
+
+  get(key: string): Value | undefined {
+    return this.#entries.get(key)?.value
+  }
+
+  set(key: string, value: Value, { weight = 1, onExpired = (): void => {} } = {}): void {
+    this.delete(key)
+    for (const oldest of this.#entries.keys()) {
+      if (this.#weight + weight <= this.#limits.maxWeight) break
+      this.delete(oldest)
+    }
+    const timer = this.#clock.setTimer(this.#limits.keepMs, () => {
+      this.delete(key)
+      onExpired()
+    })
+    this.#entries.set(key, { value, weight, timer })
+    this.#weight += weight
+  }
+
+  delete(key: string): void {
+    const entry = this.#entries.get(key)
+    if (entry === undefined) return
+    entry.timer.cancel()
+    this.#entries.delete(key)
+    this.#weight -= entry.weight
+  }
+
+  clear(): void {
+    for (const key of this.#entries.keys()) this.delete(key)
+  }
+}
+
+/**
+ * A consumer treats a failure of the object store like the same failure of a disk, so the native protocol reports it under that code. The
+ * message still names the store.
+ */
+const CODES_FOR_CONSUMERS: Readonly<Partial<Record<ErrorName, ErrorName>>> = {
+  REMOTE_STORAGE_UNAVAILABLE: 'STORAGE_ERROR',
+  REMOTE_OBJECT_DAMAGED: 'CORRUPT_MESSAGE',
+}
+
+export function toConsumerWireError(error: WireError): WireError {
+  const name = CODES_FOR_CONSUMERS[errorNameForCode(error.code)]
+  return name === undefined ? error : { ...error, code: ERRORS[name].code }
+}
+
+export function toConsumerError<Thrown>(thrown: Thrown): Thrown | VltavaError {
+  if (!(thrown instanceof VltavaError)) return thrown
+  const name = CODES_FOR_CONSUMERS[thrown.code]
+  return name === undefined ? thrown : new VltavaError(name, thrown.message, { definite: true })
+}
+
+export function isStoreUnavailable(thrown: unknown): boolean {
+  return thrown instanceof VltavaError && thrown.code === 'REMOTE_STORAGE_UNAVAILABLE'
 }

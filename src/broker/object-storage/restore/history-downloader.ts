@@ -23,9 +23,10 @@ import { type Offset, partitionKey, type TopicId } from '../../../model/ids.ts'
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
 import { RESTORE_STEP_ENTRIES_MAX } from '../../../model/object-storage/restore-change.ts'
 import type { Partition } from '../../partition/partition.ts'
-import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
-import { restoredBatches } from '../reads/restored-batches.ts'
-import { commitInPlaceChange, type RestoreContext } from './restore-context.ts'
+import type { StoreContext } from '../common/store-context.ts'
+import { partitionObjectsOf } from '../reads/object-stores.ts'
+import { restoredBatches } from '../reads/remote-history.ts'
+import { commitInPlaceChange } from './restore-access.ts'
 
 const CHECK_INTERVAL_MS = 250
 const BACKOFF: Backoff = { baseMs: CHECK_INTERVAL_MS, maxMs: 10_000 }
@@ -45,7 +46,7 @@ interface Failure {
 }
 
 export class HistoryDownloader {
-  readonly #context: RestoreContext
+  readonly #context: StoreContext
   readonly #loop: TaskLoop
   readonly #log: RateLimitedLog
   readonly #failures = new Map<TopicId, Failure>()
@@ -53,7 +54,7 @@ export class HistoryDownloader {
     null
   #isChecking = false
 
-  constructor(context: RestoreContext) {
+  constructor(context: StoreContext) {
     this.#context = context
     this.#log = new RateLimitedLog(context.environment)
     this.#loop = context.tasks.whenWoken({ name: 'history-download', onError: 'fatal' }, async (run) => {
@@ -124,7 +125,7 @@ export class HistoryDownloader {
     const { topic, partitions } = download
     await this.#commitFinished(download)
     const neededBytes = this.#remainingBytes(download)
-    const freeBytes = downloadableBytes(this.#context.spareBytes() ?? Number.POSITIVE_INFINITY)
+    const freeBytes = downloadableBytes(this.#context.directory.spareBytes ?? Number.POSITIVE_INFINITY)
     if (neededBytes > freeBytes)
       throw new VltavaError(
         'DISK_FULL',

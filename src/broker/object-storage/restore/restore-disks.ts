@@ -1,14 +1,21 @@
 // Compares what a restore downloads with the free space that the brokers report.
 //
 // A restore adds topics in *steps*. A topic is either downloaded to its replicas, or stays in the object store and is read from there.
+
 import { byteSize } from '../../../base/number-text.ts'
-import { type ClusterImage, mayTakeReplicas } from '../../../core/metadata/cluster-image.ts'
+import {
+  type ClusterImage,
+  isBrokerActive,
+  mayTakeReplicas,
+  ordinaryBrokers,
+} from '../../../core/metadata/cluster-image.ts'
 import { mustDownload } from '../../../core/metadata/object-storage/restore-step.ts'
 import { reportRestores } from '../../../formats/protocol/object-storage/restore-apis.ts'
 import { VltavaError } from '../../../model/errors.ts'
+import type { NodeId } from '../../../model/ids.ts'
 import type { DiskBudget, RestoreStep } from '../../../model/object-storage/restore-change.ts'
 import type { RestoreState } from '../../../model/object-storage/restore-state.ts'
-import { activeBrokerIds, type RestoreContext } from './restore-context.ts'
+import type { StoreContext } from '../common/store-context.ts'
 
 const REPORT_TIMEOUT_MS = 5_000
 
@@ -16,7 +23,7 @@ const REPORT_TIMEOUT_MS = 5_000
 type Options = Pick<RestoreState, 'download' | 'hasStore'>
 
 /** Asks the brokers for their free space. Leaves out those that are down, or that do not know it. */
-export async function measureDisks({ peers, image }: RestoreContext): Promise<DiskBudget['brokers']> {
+export async function measureDisks({ peers, image }: StoreContext): Promise<DiskBudget['brokers']> {
   const reports = await Promise.all(
     activeBrokerIds(image()).map(async (brokerId) => {
       const { body } = await peers.toBroker(brokerId, reportRestores, {}, { timeoutMs: REPORT_TIMEOUT_MS })
@@ -41,7 +48,7 @@ export function reservedBytes(image: ClusterImage, steps: readonly RestoreStep[]
  * all topics. It refuses nothing unless every broker that can take replicas has reported its free space.
  */
 export async function checkRequiredSpace(
-  context: RestoreContext,
+  context: StoreContext,
   steps: readonly RestoreStep[],
   options: Options,
 ): Promise<void> {
@@ -60,6 +67,12 @@ export async function checkRequiredSpace(
       `The brokers have ${byteSize(totalBytes)} above their disk reserves. Add disk space` +
       `${options.hasStore ? withStore : ', or set remote.storage.url so that topics can stay in the object store'}.`,
   )
+}
+
+export function activeBrokerIds(image: ClusterImage): NodeId[] {
+  return ordinaryBrokers(image)
+    .filter(isBrokerActive)
+    .map(({ brokerId }) => brokerId)
 }
 
 function placeableBrokerIds({ brokers }: ClusterImage): number[] {

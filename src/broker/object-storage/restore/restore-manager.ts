@@ -5,6 +5,8 @@
 // the replicas once an operator asks for it. A pin is an object that keeps a backup from deletion while a restore reads it.
 import { settledWithin } from '../../../base/async/settled-within.ts'
 import { groupBy } from '../../../base/group-by.ts'
+import { byteSize } from '../../../base/number-text.ts'
+import { operand } from '../../../base/printable.ts'
 import { type ClusterImage, isBrokerActive } from '../../../core/metadata/cluster-image.ts'
 import { minIsrOf } from '../../../core/metadata/eligible-replicas.ts'
 import { awaitedReplicas, restoringPartitions } from '../../../core/metadata/object-storage/decide-restore.ts'
@@ -23,6 +25,7 @@ import {
   restoreTimers,
   startRestore,
 } from '../../../formats/protocol/object-storage/restore-apis.ts'
+import type { NodeId } from '../../../model/ids.ts'
 import {
   isRestoreRunning,
   RESTORE_MESSAGE_MAX_CHARACTERS,
@@ -32,17 +35,10 @@ import type { NodeFinding } from '../../../model/problems.ts'
 import { ACTIONS } from '../../../security/acl/actions.ts'
 import { type AuthorizingRouter, perRequest } from '../../../security/acl/native-policy.ts'
 import { PolledCalls } from '../../feature/polled-calls.ts'
-import { HistoryDownloader } from './history-downloader.ts'
-import {
-  activeBrokerIds,
-  type BrokerReport,
-  catalogAt,
-  commitInPlaceChange,
-  commitRestoreChange,
-  type RestoreContext,
-  removePins,
-} from './restore-context.ts'
-import { downloadStalled, historyInPlace, restoreRunning, restoreStalled } from './restore-problems.ts'
+import type { StoreContext } from '../common/store-context.ts'
+import { HistoryDownloader, type LocalDownload } from './history-downloader.ts'
+import { catalogAt, commitInPlaceChange, commitRestoreChange, removePins } from './restore-access.ts'
+import { activeBrokerIds } from './restore-disks.ts'
 import { labelOf, RestoreRunner } from './restore-runner.ts'
 import { beginRestore } from './restore-start.ts'
 import { storeProgress } from './topic-progress.ts'
@@ -52,14 +48,17 @@ const CONCURRENT_STARTS_MAX = 4
 /** How long a response waits for a broker or a store that it can do without. */
 const OPTIONAL_WAIT_MS = 1_000
 
+/** What one broker reports about the restores in progress. */
+type BrokerReport = ResponseOf<typeof reportRestores>
+
 type BrokerReports = BrokerReport['restores']
 
 export class RestoreManager {
-  readonly #context: RestoreContext
+  readonly #context: StoreContext
   readonly #runner: RestoreRunner
   readonly #downloader: HistoryDownloader
 
-  constructor(context: RestoreContext) {
+  constructor(context: StoreContext) {
     this.#context = context
     this.#runner = new RestoreRunner(context)
     this.#downloader = new HistoryDownloader(context)
@@ -129,13 +128,15 @@ export class RestoreManager {
 
   /** A sidelined broker does not join the ISRs, so a restore waits for it as for one that is down. */
   #sidelinedReplica(restore: RestoreState): string | null {
-    const { nodeId, image, isSidelined } = this.#context
-    const own = isSidelined() && awaitedReplicas(image(), restore).find(({ brokerId }) => brokerId === nodeId)
+    const { nodeId, image, vitals } = this.#context
+    const own =
+      vitals.sidelined !== null &&
+      awaitedReplicas(image(), restore).find(({ brokerId }) => brokerId === nodeId)
     return own ? awaitedBroker(own, 'sidelined. Repair its disk') : null
   }
 
   #report(): BrokerReport {
-    const spareBytes = this.#context.spareBytes()
+    const spareBytes = this.#context.directory.spareBytes
     const downloads = this.#downloader.downloads.slice(0, IN_PLACE_TOPICS_MAX)
     return {
       restores: this.localProgress,
@@ -248,4 +249,68 @@ function downBroker({ brokers }: ClusterImage, replicas: ReturnType<typeof await
 
 function awaitedBroker(replica: ReturnType<typeof awaitedReplicas>[number], stateAndRemedy: string): string {
   return `${labelOf(replica)} has a replica on broker ${replica.brokerId}, which is ${stateAndRemedy}, or move its replicas with \`vltava broker drain ${replica.brokerId}\`.`
+}
+
+/**
+ * Reports an unfinished restore. Its partitions have leaders and full ISRs, so nothing else shows that the cluster depends on the backup.
+ */
+function restoreRunning(restoreId: string): NodeFinding {
+  return {
+    code: 'restore-running',
+    message: `Restore ${restoreId} has not finished, so some records are only in its backup`,
+    advice: 'Wait, and keep the backup until the restore is complete.',
+    command: 'restore --status',
+  }
+}
+
+/** `mayNameAnything` restricts who may read a finding, because its text quotes an error that may name any topic or group. */
+function restoreStalled(problem: string): NodeFinding {
+  return {
+    code: 'restore-stalled',
+    message: `A restore cannot go on: ${problem}`,
+    advice: 'Fix the cause. The restore then continues by itself.',
+    command: 'restore --status',
+    mayNameAnything: true,
+  }
+}
+
+/**
+ * Reports a topic with records in place. `state` is the operator's choice, `kept` or `downloading`, or else `left` if nobody has chosen.
+ */
+function historyInPlace({ topic: { name }, sizeBytes, state }: InPlaceTopic): NodeFinding {
+  const message = `Topic ${name} is not tiered, but ${byteSize(sizeBytes)} of its restored records are only in the object store`
+  const finding = {
+    code: 'history-in-place',
+    topics: [name],
+    command: `topic download ${operand(name)}`,
+  } as const
+  if (state === 'kept')
+    return {
+      ...finding,
+      severity: 'notice',
+      message: `${message}, as requested`,
+      advice: 'You can download them at any time.',
+    }
+  if (state === 'downloading')
+    return {
+      ...finding,
+      message: `${message} until every replica has downloaded them`,
+      advice: 'Wait for the download.',
+    }
+  return {
+    ...finding,
+    message,
+    advice:
+      'Download them to the replicas; the topic stays available. To keep them in the object store, add --cancel.',
+  }
+}
+
+function downloadStalled(brokerId: NodeId, { topic: { name }, problem }: LocalDownload): NodeFinding {
+  return {
+    code: 'history-download-stalled',
+    message: `Broker ${brokerId} cannot download the restored records of ${name}: ${problem?.replace(/\.$/, '')}`,
+    advice: 'Fix the cause. The download then continues by itself.',
+    topics: [name],
+    mayNameAnything: true,
+  }
 }

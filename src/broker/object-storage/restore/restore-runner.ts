@@ -19,10 +19,10 @@ import { partitionKey } from '../../../model/ids.ts'
 import { RESTORE_STEP_ENTRIES_MAX } from '../../../model/object-storage/restore-change.ts'
 import { isRestoreRunning, type RestoreState } from '../../../model/object-storage/restore-state.ts'
 import type { Partition } from '../../partition/partition.ts'
-import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
-import type { TopicRestore } from './backup-reads.ts'
+import type { StoreContext } from '../common/store-context.ts'
+import { partitionObjectsOf } from '../reads/object-stores.ts'
 import { noteOrigin, readErasures, withErasures } from './repeated-erasures.ts'
-import { catalogAt, commitRestoreChange, type RestoreContext, removePins } from './restore-context.ts'
+import { catalogAt, commitRestoreChange, removePins, type TopicRestore } from './restore-access.ts'
 import { measureDisks, reservedBytes } from './restore-disks.ts'
 import { planRestore } from './restore-plan.ts'
 import { restoreTopicProgress } from './topic-progress.ts'
@@ -50,13 +50,8 @@ interface Task {
   isCopied: boolean
 }
 
-export interface LocalRestoreProgress {
-  readonly finishedBytes: number
-  readonly problem: string | null
-}
-
 export class RestoreRunner {
-  readonly #context: RestoreContext
+  readonly #context: StoreContext
   readonly #loop: TaskLoop
   readonly #log: RateLimitedLog
   readonly #tasks = new Map<string, Task>()
@@ -65,7 +60,7 @@ export class RestoreRunner {
   #isChecking = false
   #pinRefusal: { readonly restoreId: string; readonly sinceMs: number } | null = null
 
-  constructor(context: RestoreContext) {
+  constructor(context: StoreContext) {
     this.#context = context
     this.#loop = context.tasks.whenWoken({ name: 'restore-check', onError: 'fatal' }, () => {
       // The last check finds nothing to do, and so drops the tasks.
@@ -80,7 +75,7 @@ export class RestoreRunner {
     if (!this.#isChecking && this.#hasWork) this.#loop.wake()
   }
 
-  progress(restoreId: string): LocalRestoreProgress {
+  progress(restoreId: string): { readonly finishedBytes: number; readonly problem: string | null } {
     const tasks = [...this.#tasks.values()].filter((task) => task.restoreId === restoreId)
     let problem = tasks.find((task) => task.problem !== null)?.problem ?? null
     let finishedBytes = 0

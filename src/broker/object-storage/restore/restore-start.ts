@@ -27,6 +27,12 @@ import type { BackupContents } from '../../../io/object-storage/backups/backup-f
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import { hasKeyIndex, KEY_INDEX } from '../../../model/keys.ts'
+import {
+  describeAffected,
+  describeBackupDamage,
+  omittedCoordinators,
+  summarizeAffected,
+} from '../../../model/object-storage/backup-damage.ts'
 import type { BackupManifest } from '../../../model/object-storage/backup-state.ts'
 import type { RestoreChange, RestoredTopicPart } from '../../../model/object-storage/restore-change.ts'
 import {
@@ -39,17 +45,10 @@ import { mayBeFailureTopicOf } from '../../../model/queues/dead-letter-format.ts
 import { checkTopicName, isCoordinatorTopic, TIMERS_TOPIC } from '../../../model/topic-name.ts'
 import type { Permissions } from '../../../security/acl/permissions.ts'
 import { requireFinalized } from '../../feature/broker-feature.ts'
-import { gapWarnings } from './backup-gaps.ts'
-import type { TopicRestore } from './backup-reads.ts'
-import { checkErasures } from './erasure-checks.ts'
-import {
-  activeBrokerIds,
-  catalogAt,
-  commitRestoreChange,
-  newPinName,
-  type RestoreContext,
-} from './restore-context.ts'
-import { checkRequiredSpace } from './restore-disks.ts'
+import type { StoreContext } from '../common/store-context.ts'
+import { checkErasures } from './repeated-erasures.ts'
+import { catalogAt, commitRestoreChange, type TopicRestore } from './restore-access.ts'
+import { activeBrokerIds, checkRequiredSpace } from './restore-disks.ts'
 import { type PlanOptions, planRestore, selectedTopics } from './restore-plan.ts'
 import { authorizeProgress } from './topic-progress.ts'
 
@@ -73,7 +72,7 @@ type Begin = Extract<RestoreChange, { readonly type: 'begin' }>
 
 /** Resolves to the id of the new restore, or of an equal one that is running. */
 export async function beginRestore(
-  context: RestoreContext,
+  context: StoreContext,
   given: StartRequest,
   permissions: Permissions,
 ): Promise<string> {
@@ -103,11 +102,11 @@ export async function beginRestore(
 
   const options: PlanOptions = { clusterId, backupId, topic, configs, hasStore }
   const steps = planRestore(contents, options)
-  if (topic !== null)
-    await checkTopicRestore(context, { url, clusterId, backupId, topic, contents }, outdatedBrokerId)
+  const single = topic && { url, clusterId, backupId, topic, contents }
+  if (single !== null) await checkTopicRestore(context, single, outdatedBrokerId)
   const download = request.download || !hasStore
   await checkRequiredSpace(context, steps, { download, hasStore })
-  const progress = await planProgress(context, { ...request, clusterId, topic, contents }, permissions)
+  const progress = await planProgress(context, single, request, permissions)
   const parts = steps.flatMap((step) => (step.type === 'topics' ? step.topics : []))
   for (const part of parts) checkRestoredConfigs(part)
   // The internal topics arrive as they are, so they may have every format that the original cluster could write.
@@ -133,8 +132,8 @@ export async function beginRestore(
       ...(progress.isRestored && { groups: { count: 0, names: [] } }),
       pin: request.pin ? newPinName(context, restoreId) : null,
       warnings: [
-        ...gapWarnings(image, contents, { ...options, isNamed, omissions: manifest.omissions }),
-        ...warningsOf(image, contents, { ...options, inPlace, knowsErasures }),
+        ...gapWarnings(image, manifest, contents, options, isNamed),
+        ...warningsOf(image, contents, options, inPlace === true, knowsErasures),
         ...progress.warnings,
       ],
       status: 'creating',
@@ -168,16 +167,15 @@ function historyOf({ inPlace }: StartRequest): NonNullable<RestoreState['history
  * progress, the topic comes without it.
  */
 async function planProgress(
-  context: RestoreContext,
-  request: Pick<StartRequest, 'groups'> &
-    Pick<RestoreState, 'url' | 'clusterId' | 'topic'> & { readonly contents: BackupContents },
+  context: StoreContext,
+  restore: TopicRestore | null,
+  { groups }: StartRequest,
   permissions: Permissions,
 ): Promise<{ readonly isRestored: boolean; readonly warnings: readonly string[] }> {
-  const { topic, groups } = request
-  if (topic === null || !(groups ?? topic.name === topic.originalName))
+  if (restore === null || !(groups ?? restore.topic.name === restore.topic.originalName))
     return { isRestored: false, warnings: [] }
   try {
-    await authorizeProgress(context, { ...request, topic }, permissions)
+    await authorizeProgress(context, restore, permissions)
     return { isRestored: true, warnings: [] }
   } catch (error) {
     if (!(error instanceof VltavaError) || error.retriable || groups === true) throw error
@@ -272,7 +270,7 @@ function checkClusterRestore(
 
 /** Any broker may come to run the restore, so each must be able to repeat its erasures and to bring back its timers. */
 async function checkTopicRestore(
-  context: RestoreContext,
+  context: StoreContext,
   restore: TopicRestore,
   outdatedBrokerId: NodeId | undefined,
 ): Promise<void> {
@@ -288,7 +286,7 @@ async function checkTopicRestore(
 
 /** Any broker may lead a restored partition, so each must see the backup. `hasStore` says whether any has a store of its own. */
 async function checkBrokers(
-  context: RestoreContext,
+  context: StoreContext,
   image: ClusterImage,
   source: RequestOf<typeof checkRestoreSource>,
 ): Promise<{ readonly hasStore: boolean; readonly outdatedBrokerId: NodeId | undefined }> {
@@ -318,10 +316,12 @@ async function checkBrokers(
 function warningsOf(
   image: ClusterImage,
   contents: BackupContents,
-  options: PlanOptions & Pick<StartRequest, 'inPlace'> & { readonly knowsErasures: boolean },
+  options: PlanOptions,
+  isInPlace: boolean,
+  knowsErasures: boolean,
 ): string[] {
   const topics = selectedTopics(contents, options).filter(({ name }) => !isCoordinatorTopic(name))
-  const unchecked = options.knowsErasures ? [] : topics
+  const unchecked = knowsErasures ? [] : topics
   // Only a topic with a key index has erasures. The original, if it is still here, may have got its index after the backup.
   const erasable = unchecked
     .filter(
@@ -350,11 +350,11 @@ function warningsOf(
     ],
     [
       'This cluster has no remote.storage.url, so these topics cannot stay in place and are downloaded',
-      topics.filter(({ configs }) => !options.hasStore && options.inPlace === true && !isTiered(configs)),
+      topics.filter(({ configs }) => !options.hasStore && isInPlace && !isTiered(configs)),
     ],
     [
       'A key index needs the whole log on disk, so these topics cannot stay in place and are downloaded',
-      topics.filter(({ configs }) => options.hasStore && options.inPlace === true && hasKeyIndex(configs)),
+      topics.filter(({ configs }) => options.hasStore && isInPlace && hasKeyIndex(configs)),
     ],
     [
       'These users exist already and keep their current passwords',
@@ -370,11 +370,16 @@ function warningsOf(
     )
 }
 
+/** Each attempt to start a restore has a pin of its own, so that one that fails cannot remove the pin of one that succeeded. */
+function newPinName({ environment, image }: StoreContext, restoreId: string): string {
+  return `${restoreId}.${image().clusterId}.${environment.random.u32().toString(36)}`
+}
+
 /**
  * Pins the backup, commits the restore, and removes the pin again if the restore is refused. The pin stays if the outcome of the commit is
  * unknown: a needless pin only costs storage, but a missing one can cost the records.
  */
-async function pinAndCommit(context: RestoreContext, manifest: BackupManifest, change: Begin): Promise<void> {
+async function pinAndCommit(context: StoreContext, manifest: BackupManifest, change: Begin): Promise<void> {
   const { restoreId, url, pin, backupId } = change.restore
   const catalog = catalogAt(context, url)
   const unpin = async (): Promise<void> => {
@@ -402,4 +407,47 @@ async function pinAndCommit(context: RestoreContext, manifest: BackupManifest, c
   const committed = context.image().restores.get(restoreId)
   if (committed !== undefined && committed.pin !== pin) await unpin()
   else context.environment.log.info('restore-started', { restoreId, url, backupId })
+}
+
+/**
+ * Words the warnings for the restore of an incomplete backup. A *partial* backup left out some offsets or partitions when it was made. A
+ * *damaged* one has lost objects since.
+ * @param isNamed whether the operator named this backup, instead of taking the latest by default. The default is refused if it left out
+ * something that is to be restored, because an earlier backup may be whole, and a cluster can be restored only once.
+ * @throws VltavaError RESTORE_REFUSED if the latest backup lacks something that is to be restored
+ */
+function gapWarnings(
+  image: ClusterImage,
+  { omissions }: BackupManifest,
+  contents: BackupContents,
+  options: PlanOptions,
+  isNamed: boolean,
+): string[] {
+  const { backupId, clusterId } = options
+  const names = new Map(selectedTopics(contents, options).map(({ topicId, name }) => [topicId, name]))
+  // A topic that keeps its name gets its timers back.
+  const timersTopicId = contents.image.topicIds.get(TIMERS_TOPIC)
+  if (timersTopicId !== undefined && options.topic?.name === options.topic?.originalName)
+    names.set(timersTopicId, TIMERS_TOPIC)
+  const omitted = contents.partitions.flatMap(({ topicId, partition, omitted: offsets }) => {
+    const topic = names.get(topicId)
+    return offsets === undefined || topic === undefined ? [] : [{ topicId, topic, partition, ...offsets }]
+  })
+  // A missing partition of `__transaction_state` concerns every topic, because a transaction may be in the backup only in part.
+  omitted.unshift(...omittedCoordinators(omissions))
+  const warnings: string[] = []
+  if (omitted.length > 0) {
+    const lack = `Backup ${backupId} is partial: it lacks ${describeAffected(summarizeAffected(omitted))}.`
+    if (!isNamed)
+      throw new VltavaError(
+        'RESTORE_REFUSED',
+        `${lack} To restore it anyway, add --backup ${backupId}. Or choose an earlier one from \`vltava backup list\`.`,
+      )
+    warnings.push(lack)
+  }
+  // Damage is recorded in the metadata of the backup's own cluster. `hasMore` means that unlisted partitions may be affected too.
+  const damage = clusterId === image.clusterId ? image.backups.get(backupId)?.damage : undefined
+  if (damage?.hasMore || damage?.partitions.some(({ topicId }) => names.has(topicId)))
+    warnings.push(`Backup ${backupId} is damaged, so the restore may stall. ${describeBackupDamage(damage)}`)
+  return warnings.map((warning) => warning.slice(0, RESTORE_MESSAGE_MAX_CHARACTERS))
 }

@@ -14,7 +14,6 @@ import {
   restoreGroupProgress,
 } from '../../../formats/protocol/object-storage/restore-apis.ts'
 import { forEachBatch } from '../../../formats/record/batch-reader.ts'
-import type { BackupContents } from '../../../io/object-storage/backups/backup-format.ts'
 import { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
 import type { ErrorName } from '../../../model/error-codes.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -24,15 +23,15 @@ import {
   RESTORE_GROUP_NAMES_MAX,
   RESTORE_MESSAGE_MAX_CHARACTERS,
   type RestoredGroups,
-  type RestoreState,
 } from '../../../model/object-storage/restore-state.ts'
 import { deadLetterTopicOf } from '../../../model/queues/queue-config.ts'
 import { throwIfDenied } from '../../../security/acl/native-policy.ts'
 import { type Permissions, UNRESTRICTED } from '../../../security/acl/permissions.ts'
 import { GROUP_COORDINATOR_TOPIC } from '../../cluster/coordinator-topic.ts'
 import { GroupReplay } from '../../groups/group-replay.ts'
-import { restoredBatches } from '../reads/restored-batches.ts'
-import type { RestoreContext } from './restore-context.ts'
+import type { StoreContext } from '../common/store-context.ts'
+import { restoredBatches } from '../reads/remote-history.ts'
+import type { TopicRestore } from './restore-access.ts'
 
 const REQUEST_TIMEOUT_MS = 10_000
 /** A request can exceed it by one record, which has at most one snapshot of a share partition. */
@@ -51,11 +50,6 @@ const UNREADABLE: readonly ErrorName[] = ['REMOTE_OBJECT_DAMAGED', 'INVALID_RECO
 
 type ProgressRequest = RequestOf<typeof restoreGroupProgress>
 
-interface Source extends Pick<RestoreState, 'url' | 'clusterId'> {
-  readonly topic: NonNullable<RestoreState['topic']>
-  readonly contents: BackupContents
-}
-
 interface GroupProgress {
   readonly groupId: string
   readonly records: readonly GroupRecord[]
@@ -63,15 +57,15 @@ interface GroupProgress {
 
 /** Throws unless the caller could set this progress itself: by committing offsets, or by joining the queue with its options. */
 export async function authorizeProgress(
-  context: RestoreContext,
-  source: Source,
+  context: StoreContext,
+  restore: TopicRestore,
   permissions: Permissions,
 ): Promise<void> {
   if (permissions === UNRESTRICTED) return
-  for (const partition of offsetsPartitions(source))
-    for (const { groupId, records } of await readProgress(context, source, partition)) {
+  for (const partition of offsetsPartitions(restore))
+    for (const { groupId, records } of await readProgress(context, restore, partition)) {
       throwIfDenied(
-        permissions.check('read', 'group', groupId) ?? permissions.check('read', 'topic', source.topic.name),
+        permissions.check('read', 'group', groupId) ?? permissions.check('read', 'topic', restore.topic.name),
       )
       // The records of a queue begin with `share-topic`, which has its options for the topic. Those can name a dead-letter topic.
       const [first] = records
@@ -84,22 +78,22 @@ export async function authorizeProgress(
 
 /** Reports what can never be restored as a warning, and throws what a retry may overcome. */
 export async function restoreTopicProgress(
-  context: RestoreContext,
-  source: Source,
+  context: StoreContext,
+  restore: TopicRestore,
 ): Promise<{ readonly groups: RestoredGroups; readonly warnings: readonly string[] }> {
   const restored: string[] = []
   const refused = new Map<string, string>()
   let damage: string | null = null
-  for (const partition of offsetsPartitions(source)) {
+  for (const partition of offsetsPartitions(restore)) {
     // `omitted` is the range of offsets at the start of the log that damage has kept out of the backup.
     if (partition.omitted !== undefined) damage = `It lacks records of partition ${partition.partition}.`
-    const groups = await readProgress(context, source, partition).catch((error: unknown) => {
+    const groups = await readProgress(context, restore, partition).catch((error: unknown) => {
       damage = messageIfOneOf(UNREADABLE, error)
       return []
     })
     await forEachConcurrently(groups, CONCURRENT_GROUPS, async (progress) => {
       try {
-        await sendProgress(context, source, progress)
+        await sendProgress(context, restore, progress)
         restored.push(progress.groupId)
       } catch (error) {
         refused.set(progress.groupId, messageIfOneOf(GROUP_REFUSALS, error))
@@ -123,7 +117,7 @@ export async function restoreTopicProgress(
 
 /** Runs at a group's coordinator, and stores the progress that `sendProgress` has sent. */
 export async function storeProgress(
-  { groups, whenApplied }: RestoreContext,
+  { groups, whenApplied }: StoreContext,
   { groupId, topicId, metadataOffset, records }: ProgressRequest,
 ): Promise<void> {
   await whenApplied(metadataOffset, REQUEST_TIMEOUT_MS / 2)
@@ -136,15 +130,15 @@ function messageIfOneOf(codes: readonly ErrorName[], error: unknown): string {
   throw error
 }
 
-function offsetsPartitions({ contents }: Source): BackupPartition[] {
+function offsetsPartitions({ contents }: TopicRestore): BackupPartition[] {
   const offsetsTopicId = contents.image.topicIds.get(OFFSETS_TOPIC)
   return contents.partitions.filter(({ topicId }) => topicId === offsetsTopicId)
 }
 
 /** Replays one partition of the backup's `__consumer_offsets` in memory, and returns each group's records about the restored topic. */
 async function readProgress(
-  { stores, reader, environment, tasks }: RestoreContext,
-  { url, clusterId, topic, contents }: Source,
+  { stores, reader, environment, tasks }: StoreContext,
+  { url, clusterId, topic, contents }: TopicRestore,
   { topicId, partition, range }: BackupPartition,
 ): Promise<GroupProgress[]> {
   const directory = partitionDirectory(clusterId, topicId, partition)
@@ -170,8 +164,8 @@ async function readProgress(
 }
 
 async function sendProgress(
-  { groups, peers, image }: RestoreContext,
-  { topic: { topicId } }: Source,
+  { groups, peers, image }: StoreContext,
+  { topic: { topicId } }: TopicRestore,
   { groupId, records }: GroupProgress,
 ): Promise<void> {
   // A cluster without groups has yet to create their topic.

@@ -21,9 +21,9 @@ import { VltavaError } from '../../../model/errors.ts'
 import type { BackupPartition } from '../../../model/object-storage/backup-partition.ts'
 import { RESTORE_MESSAGE_MAX_CHARACTERS } from '../../../model/object-storage/restore-state.ts'
 import { TIMERS_TOPIC } from '../../../model/topic-name.ts'
-import { readBackupBatches, type TopicRestore } from './backup-reads.ts'
+import type { StoreContext } from '../common/store-context.ts'
 import { planErasures } from './repeated-erasures.ts'
-import type { RestoreContext } from './restore-context.ts'
+import { readBackupBatches, type TopicRestore } from './restore-access.ts'
 
 const REQUEST_TIMEOUT_MS = 10_000
 /** The timers that are collected before they are sent, by the size of their records. It can be exceeded by one timer. */
@@ -31,7 +31,7 @@ const CHUNK_BYTES = 512 * 1024
 
 /** Resolves to warnings about what can never be restored, and throws what a retry may overcome. */
 export async function restoreTopicTimers(
-  context: RestoreContext,
+  context: StoreContext,
   restore: TopicRestore,
   erasures: readonly JournaledErasure[],
 ): Promise<string[]> {
@@ -71,7 +71,7 @@ export async function restoreTopicTimers(
 
 /** Reads the partition twice, so that only an index of its timers is in memory: first to find the pending ones, and then to yield them. */
 async function* readPendingTimers(
-  context: RestoreContext,
+  context: StoreContext,
   restore: TopicRestore,
   partition: BackupPartition,
 ): AsyncGenerator<Timer[]> {
@@ -98,7 +98,7 @@ async function* readPendingTimers(
 
 /** The timer for the new topic; null for the schedule of a user that was deleted. */
 function toRestored(
-  { environment: { cpu }, image }: RestoreContext,
+  { environment: { cpu }, image }: StoreContext,
   { topic, contents }: TopicRestore,
   stored: Timer,
 ): Timer | null {
@@ -113,7 +113,7 @@ function toRestored(
 }
 
 async function sendTimers(
-  context: RestoreContext,
+  context: StoreContext,
   timers: readonly Timer[],
   { topic }: TopicRestore,
 ): Promise<void> {

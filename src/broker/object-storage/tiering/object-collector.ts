@@ -6,7 +6,7 @@
 // 2. Get metadata that is newer than the listing, with no backup running. Every listed object then belongs to a topic that this metadata
 //    has seen, and every backup that wrote or reused one has ended.
 // 3. Find the garbage (core/object-storage/garbage.ts). Spare the objects that were unknown when this cluster took over the store or was
-//    recovered, because they may be the only copy of what the former cluster uploaded (kept-objects.ts).
+//    recovered, because they may be the only copy of what the former cluster uploaded (`KeptObjects`).
 // 4. Wait for readers that began with older metadata (OBJ-12), and delete.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
@@ -17,10 +17,14 @@ import { isRefusal, listInBatches, type ObjectStore } from '../../../io/object-s
 import { VltavaError } from '../../../model/errors.ts'
 import type { ClusterId } from '../../../model/ids.ts'
 import { COLLECTOR_BATCH_KEYS, COLLECTOR_CONCURRENCY } from '../../../model/object-storage/object-limits.ts'
-import type { BrokerEnvironment, BrokerSettings } from '../../common/broker-environment.ts'
-import type { FeatureContext } from '../../feature/broker-feature.ts'
-import { findGarbage, findUnknownObjects, type Garbage, mayBeRestored } from './garbage-search.ts'
-import { KeptObjects } from './kept-objects.ts'
+import type { StoreContext } from '../common/store-context.ts'
+import {
+  findGarbage,
+  findUnknownObjects,
+  type Garbage,
+  KeptObjects,
+  mayBeRestored,
+} from './garbage-search.ts'
 
 /** How soon the collector notices a changed setting, a new role or the end of a backup. */
 const POLL_MAX_MS = 30_000
@@ -28,19 +32,6 @@ const POLL_MAX_MS = 30_000
 const IDLE_INTERVAL_FACTOR = 24
 /** A pass survives a few objects that cannot be deleted, but gives up on a store that is down. */
 const CONSECUTIVE_FAILURES_MAX = 100
-
-export interface ObjectCollectorOptions
-  extends Pick<FeatureContext, 'nodeId' | 'image' | 'freshImage' | 'tasks'> {
-  readonly environment: Pick<BrokerEnvironment, 'clock' | 'cpu' | 'log'>
-  readonly settings: {
-    readonly remote: Pick<BrokerSettings['remote'], 'cleanupIntervalMs' | 'deleteDelayMs'>
-  }
-  readonly stores: { readonly own: ObjectStore | null }
-  /** The check of the object store. Nothing is collected while it reports a problem. */
-  readonly probe: { readonly problem: string | null }
-  /** Default: COLLECTOR_BATCH_KEYS. */
-  readonly batchKeys?: number
-}
 
 interface Pass {
   readonly store: ObjectStore
@@ -56,7 +47,8 @@ interface Pass {
 }
 
 export class ObjectCollector {
-  readonly #options: ObjectCollectorOptions
+  readonly #context: StoreContext
+  readonly #batchKeys: number
   #lastPassAtMs = Number.NEGATIVE_INFINITY
   /** The metadata at the start of the last pass; null if that pass did not finish. */
   #collected: Pick<ClusterImage, 'topics' | 'backups'> | null = null
@@ -67,8 +59,9 @@ export class ObjectCollector {
   #refusedPasses = 0
   #keptObjects = 0
 
-  constructor(options: ObjectCollectorOptions) {
-    this.#options = options
+  constructor(context: StoreContext, batchKeys = COLLECTOR_BATCH_KEYS) {
+    this.#context = context
+    this.#batchKeys = batchKeys
   }
 
   get deletedObjects(): number {
@@ -91,9 +84,9 @@ export class ObjectCollector {
   }
 
   start(): void {
-    const { own } = this.#options.stores
+    const { own } = this.#context.stores
     if (own === null) return
-    this.#options.tasks.every(
+    this.#context.tasks.every(
       { name: 'object-cleanup', onError: 'fatal' },
       () => this.#pollMs,
       (run) => this.#collectIfDue(own, run),
@@ -105,13 +98,13 @@ export class ObjectCollector {
    * it owns the store, as after a forced recovery, so the objects may belong to another copy of the cluster.
    */
   get #mayCollect(): boolean {
-    const { probe, image, nodeId } = this.#options
+    const { probe, image, nodeId } = this.#context
     if (ownershipOf(image()).waitingSince !== null) return false
-    return !this.#options.tasks.isStopped && probe.problem === null && isChoreBroker(image(), nodeId)
+    return !this.#context.tasks.isStopped && probe.problem === null && isChoreBroker(image(), nodeId)
   }
 
   async #collectIfDue(store: ObjectStore, run: TaskRun): Promise<void> {
-    const { environment, settings, image, nodeId } = this.#options
+    const { environment, settings, image, nodeId } = this.#context
     if (!isChoreBroker(image(), nodeId)) return
     run.skip()
     const { clusterId, topics, backups } = image()
@@ -137,7 +130,7 @@ export class ObjectCollector {
     this.#refusedPasses = pass.refusal === null ? 0 : this.#refusedPasses + 1
     this.#lastPass = pass
     this.#lastPassAtMs = environment.clock.monotonicMs()
-    if (!this.#options.tasks.isStopped) this.#report(pass)
+    if (!this.#context.tasks.isStopped) this.#report(pass)
     if (pass.error !== null) run.recordFailure(pass.error)
     else if (isComplete) run.recordSuccess()
   }
@@ -145,20 +138,20 @@ export class ObjectCollector {
   /** Resolves to false if it was interrupted. */
   async #collect(pass: Pass): Promise<boolean> {
     const { store, clusterId } = pass
-    const { environment, batchKeys = COLLECTOR_BATCH_KEYS } = this.#options
+    const { environment } = this.#context
     const onUnreadable = (error: VltavaError): void => noteFailure(pass, error)
     let garbage: Garbage[] = []
     const kept = await this.#keptFor(pass)
     if (kept === null) return false
     this.#keptObjects = kept.dataObjectCount
-    for await (const objects of listInBatches(store, logsDirectory(clusterId), batchKeys)) {
+    for await (const objects of listInBatches(store, logsDirectory(clusterId), this.#batchKeys)) {
       const keys = objects.map(({ key }) => key).filter((key) => !kept.has(key))
       const image = await this.#imageWithoutRunningBackup()
       if (image === null) return false
       garbage = garbage.concat(
         await findGarbage({ store, clusterId, image, cpu: environment.cpu, onUnreadable }, keys),
       )
-      if (garbage.length >= batchKeys && !(await this.#deleteAfterDelay(pass, garbage.splice(0))))
+      if (garbage.length >= this.#batchKeys && !(await this.#deleteAfterDelay(pass, garbage.splice(0))))
         return false
     }
     return garbage.length === 0 || this.#deleteAfterDelay(pass, garbage)
@@ -166,7 +159,7 @@ export class ObjectCollector {
 
   /** Loads the list of objects to spare, or makes it if the store has none. Resolves to null if that was interrupted. */
   async #keptFor({ store, clusterId, keepId }: Pass): Promise<KeptObjects | null> {
-    const { environment, batchKeys = COLLECTOR_BATCH_KEYS } = this.#options
+    const { environment } = this.#context
     if (keepId === null) return new KeptObjects()
     const list = { store, clusterId, keepId, cpu: environment.cpu }
     const stored = await KeptObjects.load(list)
@@ -174,7 +167,7 @@ export class ObjectCollector {
     const kept = new KeptObjects()
     // List a damaged manifest too. A repair then knows that the manifest's objects are this cluster's own, although they are in the list.
     const onLostManifest = (name: string): void => kept.add(name)
-    for await (const objects of listInBatches(store, logsDirectory(clusterId), batchKeys)) {
+    for await (const objects of listInBatches(store, logsDirectory(clusterId), this.#batchKeys)) {
       const image = await this.#imageWithoutRunningBackup()
       if (image === null) return null
       const keys = objects.map(({ key }) => key)
@@ -191,16 +184,16 @@ export class ObjectCollector {
    */
   async #imageWithoutRunningBackup(): Promise<ClusterImage | null> {
     while (this.#mayCollect) {
-      const image = await this.#options.freshImage()
+      const image = await this.#context.freshImage()
       if (![...image.backups.values()].some(({ status }) => status === 'running')) return image
-      await this.#options.tasks.sleep(this.#pollMs)
+      await this.#context.tasks.sleep(this.#pollMs)
     }
     return null
   }
 
   async #deleteAfterDelay(pass: Pass, garbage: readonly Garbage[]): Promise<boolean> {
-    const { settings, image } = this.#options
-    await this.#options.tasks.sleep(settings.remote.deleteDelayMs)
+    const { settings, image } = this.#context
+    await this.#context.tasks.sleep(settings.remote.deleteDelayMs)
     let isComplete = true
     let failures = 0
     await forEachConcurrently(garbage, COLLECTOR_CONCURRENCY, async (object) => {
@@ -227,11 +220,11 @@ export class ObjectCollector {
   }
 
   get #pollMs(): number {
-    return Math.min(this.#options.settings.remote.cleanupIntervalMs, POLL_MAX_MS)
+    return Math.min(this.#context.settings.remote.cleanupIntervalMs, POLL_MAX_MS)
   }
 
   #report({ deletedObjects, refusedObjects, refusal, error }: Pass): void {
-    const { log } = this.#options.environment
+    const { log } = this.#context.environment
     if (deletedObjects > 0) log.info('remote-objects-deleted', { objects: deletedObjects })
     if (refusal !== null) log.warn('remote-cleanup-failed', { refusedObjects, error: refusal })
     if (error === null) return

@@ -5,10 +5,14 @@
 // The metadata has the remote log's version and its `range`: its offsets, and the manifest that lists its objects. That manifest is null
 // while there are no objects. To commit is to have the controller store a new range. Each object also has the state of the idempotent
 // producers at its end.
+
+import type { RateLimitedLog } from '../../../base/rate-limited-log.ts'
 import type { AbortedTransaction } from '../../../core/log/aborted-transactions.ts'
 import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
 import { uploadTimeOf } from '../../../core/object-storage/tiering.ts'
+import type { ResponseOf } from '../../../formats/protocol/api.ts'
 import { fromWireError } from '../../../formats/protocol/error-schema.ts'
+import type { commitRemoteLog } from '../../../formats/protocol/object-storage/commit-remote-log.ts'
 import {
   type ManifestContext,
   replaceObjects,
@@ -18,9 +22,8 @@ import {
 import type { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
 import { ProducerTracker } from '../../../io/object-storage/log/producer-tracker.ts'
 import { isDamage } from '../../../io/object-storage/log/range-check.ts'
-import type { RemoteLogReader } from '../../../io/object-storage/log/remote-log-reader.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import type { Offset } from '../../../model/ids.ts'
+import type { LeaderEpoch, Offset, TopicPartition } from '../../../model/ids.ts'
 import type { OffsetRange } from '../../../model/object-storage/offset-ranges.ts'
 import {
   emptyRange,
@@ -28,24 +31,39 @@ import {
   type RemoteRange,
   WRITER_ID_DIGITS,
 } from '../../../model/object-storage/remote-log.ts'
-import type { FeatureContext } from '../../feature/broker-feature.ts'
+import type { RemoteLogCommit } from '../../../model/object-storage/remote-log-commit.ts'
 import type { Partition } from '../../partition/partition.ts'
-import type { DamageReporter } from '../damage/damage-reporter.ts'
-import type { ElectedLeader } from '../damage/record-copies.ts'
-import type { ObjectStores } from '../reads/object-stores.ts'
-import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
-import type { LogUploader } from './log-uploader.ts'
-import type { RemoteLogCommitter } from './remote-log-committer.ts'
-import type { StoreProbe } from './store-probe.ts'
+import type { Replica } from '../../partition/replica-read.ts'
+import type { StoreContext } from '../common/store-context.ts'
+import { partitionObjectsOf } from '../reads/object-stores.ts'
 
-export interface RemoteLogServices extends FeatureContext {
-  readonly stores: ObjectStores
-  readonly reader: RemoteLogReader
-  readonly uploader: LogUploader
-  /** Decides whether this broker may rely on the store. While it has a `problem`, no object is written. */
-  readonly probe: Pick<StoreProbe, 'problem' | 'ownership'>
-  readonly commit: RemoteLogCommitter
-  readonly damage: DamageReporter
+/** What the leaders of a broker's tiered partitions share. */
+export interface TieringContext extends StoreContext {
+  /** Resolves to the controller's decision, which this broker has then usually applied. Rejects if the outcome is unknown. */
+  readonly commit: (commit: RemoteLogCommit) => Promise<CommitResult>
+  readonly uploadCounters: UploadCounters
+  readonly warnings: RateLimitedLog
+}
+
+export type CommitResult = ResponseOf<typeof commitRemoteLog>['partitions'][number]
+
+export interface UploadCounters {
+  uploadedBytes: number
+  uploadedObjects: number
+  repairedObjects: number
+  /** Failed attempts to upload or to apply retention. */
+  failures: number
+}
+
+/** The replica that may commit changes of the remote log. */
+export interface ElectedLeader extends Replica, TopicPartition {
+  /**
+   * `loading`: the broker is elected, but does not serve yet, because its log is behind the objects or diverges from them. The high
+   * watermark is then the end of the objects.
+   */
+  readonly kind: 'leader' | 'loading'
+  readonly leaderEpoch: LeaderEpoch
+  readonly highWatermark: Offset
 }
 
 /** The records with which a damaged data object or manifest is replaced. */
@@ -67,7 +85,7 @@ interface UnfinishedAppend {
 export class RemoteLogWriter {
   readonly #partition: Partition
   readonly #role: ElectedLeader
-  readonly #services: RemoteLogServices
+  readonly #context: TieringContext
   readonly #writerId: number
   #unfinished: UnfinishedAppend | null = null
   /** The highest version that the controller has reported. */
@@ -75,11 +93,11 @@ export class RemoteLogWriter {
   /** The highest version for which something may have been written to the store. */
   #attemptedVersion = 0
 
-  constructor(partition: Partition, role: ElectedLeader, services: RemoteLogServices) {
+  constructor(context: TieringContext, partition: Partition, role: ElectedLeader) {
     this.#partition = partition
     this.#role = role
-    this.#services = services
-    this.#writerId = services.environment.random.below(16 ** WRITER_ID_DIGITS)
+    this.#context = context
+    this.#writerId = context.environment.random.below(16 ** WRITER_ID_DIGITS)
   }
 
   get current(): RemoteLog {
@@ -103,23 +121,23 @@ export class RemoteLogWriter {
   }
 
   get objects(): PartitionObjects {
-    const { stores, newestImage } = this.#services
+    const { stores, newestImage } = this.#context
     return partitionObjectsOf(stores, newestImage(), this.#role.topicId, this.#role.partition)
   }
 
   /** Uploads and commits the next object below the last stable offset, and resolves to its size. */
   async append(maxBytes: number): Promise<number> {
     const { version, range } = this.current
-    const context = this.#beginWrite(version)
+    const write = this.#beginWrite(version)
     if (this.#unfinished?.version !== version)
-      this.#unfinished = { version, object: await this.#uploadObject(context, maxBytes), range: null }
+      this.#unfinished = { version, object: await this.#uploadObject(write, maxBytes), range: null }
     const append = this.#unfinished
     // The first object can begin with a batch that is partly deleted.
     const startOffset = range.manifest === null ? this.#role.log.firstReadableOffset : range.startOffset
     this.#requireVersion(version)
-    append.range ??= await updateRange(context, range, { append: [append.object], startOffset })
+    append.range ??= await updateRange(write, range, { append: [append.object], startOffset })
     await this.#commit(version, append.range, append.object.entry.baseOffset)
-    this.#services.reader.forgetRoot(context.objects, range)
+    this.#context.reader.forgetRoot(write.objects, range)
     this.#unfinished = null
     return append.object.entry.sizeBytes
   }
@@ -135,7 +153,7 @@ export class RemoteLogWriter {
             if (!isDamage(error)) throw error
             // If a manifest is damaged, commit only the new start offset, and leave dropping the objects to the repair. Deleting records is
             // how an operator gets rid of lost objects, so it must work without the manifests.
-            this.#services.damage.suspect(this.#role, startOffset)
+            this.#context.damage.suspect(this.#role, startOffset)
             return { ...range, startOffset }
           })
     await this.#commit(version, trimmed, null)
@@ -144,16 +162,16 @@ export class RemoteLogWriter {
   /** Uploads and commits new objects in the place of damaged ones of this version. */
   async replace(version: number, replacements: readonly Replacement[]): Promise<void> {
     const { range } = this.current
-    const context = this.#beginWrite(version)
+    const write = this.#beginWrite(version)
     const written = new Map<string, readonly WrittenObject[]>()
     const states = new Map<Offset, Uint8Array>()
     for (const replacement of replacements) {
       const previous = states.get(replacement.startOffset) ?? (await this.#producerStateBefore(replacement))
-      const { objects, state } = await this.#uploadAgain({ ...context, version }, replacement, previous)
+      const { objects, state } = await this.#uploadAgain({ ...write, version }, replacement, previous)
       written.set(replacement.name, objects)
       states.set(replacement.endOffset, state)
     }
-    await this.#commit(version, await replaceObjects(context, range, written), null)
+    await this.#commit(version, await replaceObjects(write, range, written), null)
   }
 
   /** Commits the same range again, which turns the uncommitted objects into garbage (OBJ-10). */
@@ -162,7 +180,7 @@ export class RemoteLogWriter {
   }
 
   #beginWrite(version: number): ManifestContext {
-    const { environment, reader, probe } = this.#services
+    const { environment, reader, probe } = this.#context
     this.#requireVersion(version)
     if (probe.problem !== null) throw new VltavaError('REMOTE_STORAGE_UNAVAILABLE', probe.problem)
     this.#attemptedVersion = version + 1
@@ -175,7 +193,7 @@ export class RemoteLogWriter {
     { startOffset, endOffset, read, aborted, writtenAtMs }: Replacement,
     previous: Uint8Array | null,
   ): Promise<{ objects: WrittenObject[]; state: Uint8Array }> {
-    const { uploader, clockCheck } = this.#services
+    const { uploader, clockCheck } = this.#context
     const written: WrittenObject[] = []
     let state = previous
     for (let baseOffset = startOffset; baseOffset < endOffset; baseOffset = written.at(-1)!.entry.endOffset) {
@@ -207,7 +225,7 @@ export class RemoteLogWriter {
   }
 
   #trackProducers(previous: Uint8Array | null): ProducerTracker {
-    const { environment, settings, newestImage } = this.#services
+    const { environment, settings, newestImage } = this.#context
     const { topicId, partition } = this.#role
     return new ProducerTracker({
       cpu: environment.cpu,
@@ -224,7 +242,7 @@ export class RemoteLogWriter {
    * its next batch.
    */
   async #producerStateBefore({ startOffset }: OffsetRange): Promise<Uint8Array | null> {
-    const { reader } = this.#services
+    const { reader } = this.#context
     const { range } = this.current
     if (startOffset <= range.startOffset || startOffset < this.#role.log.compaction.removedBelow) return null
     try {
@@ -239,7 +257,7 @@ export class RemoteLogWriter {
   }
 
   async #uploadObject({ objects, tag }: ManifestContext, maxBytes: number): Promise<WrittenObject> {
-    const { uploader, clockCheck } = this.#services
+    const { uploader, clockCheck } = this.#context
     const { bounds } = this.#role
     const { current, nextOffset } = this
     const producers = this.#trackProducers(await this.#producerStateAtEnd(objects, current.range))
@@ -257,7 +275,7 @@ export class RemoteLogWriter {
   }
 
   async #producerStateAtEnd(objects: PartitionObjects, range: RemoteRange): Promise<Uint8Array | null> {
-    const { reader, environment } = this.#services
+    const { reader, environment } = this.#context
     const { topicId, partition, log } = this.#role
     // Start without a state if there is no object yet, or if compaction may have removed the marker of a transaction that is open at the
     // end of the objects. That transaction would otherwise stay open for ever.
@@ -267,7 +285,7 @@ export class RemoteLogWriter {
       return await reader.producerState(objects, last)
     } catch (error) {
       if (!isDamage(error)) throw error
-      this.#services.damage.suspect(this.#role, range.endOffset - 1)
+      this.#context.damage.suspect(this.#role, range.endOffset - 1)
       // Go on without the state, which each producer reenters with its next batch. Giving up would fill the disk for good.
       environment.log.error('remote-producer-state-lost', { topicId, partition, reason: error.message })
       return null
@@ -286,7 +304,7 @@ export class RemoteLogWriter {
       appendedFrom,
       writerId: this.#writerId,
     }
-    const { error, version } = await this.#services.commit(commit)
+    const { error, version } = await this.#context.commit(commit)
     this.#reportedVersion = Math.max(this.#reportedVersion, version)
     if (error !== null) throw fromWireError(error)
   }

@@ -5,7 +5,6 @@
 import { AssertionError } from '../../../base/assert.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
-import type { RateLimitedLog } from '../../../base/rate-limited-log.ts'
 import { agingTimeMs } from '../../../base/time-skips.ts'
 import { type ConfigMap, isTiered, isUploadEnabled } from '../../../core/metadata/settings/topic-configs.ts'
 import {
@@ -17,31 +16,18 @@ import {
 import { isDamage } from '../../../io/object-storage/log/range-check.ts'
 import { SegmentRemovedError } from '../../../io/storage/files/file-pool.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
-import type { Offset } from '../../../model/ids.ts'
+import type { LeaderEpoch, Offset } from '../../../model/ids.ts'
 import { RETENTION_OBJECTS_MAX } from '../../../model/object-storage/upload-limits.ts'
 import type { LeaderRole } from '../../partition/leader-role.ts'
 import type { Partition } from '../../partition/partition.ts'
-import { OverdueRecords, type QueueRetentionLimit } from '../../upkeep/retention-check.ts'
+import { replicaBounds } from '../../partition/replica-read.ts'
+import { OverdueRecords } from '../../upkeep/retention-check.ts'
 import { RemoteLogRepair } from './remote-log-repair.ts'
-import { type RemoteLogServices, RemoteLogWriter } from './remote-log-writer.ts'
+import { type ElectedLeader, RemoteLogWriter, type TieringContext } from './remote-log-writer.ts'
 import { planTieredRetention } from './tiered-retention.ts'
 
-export interface UploadCounters {
-  uploadedBytes: number
-  uploadedObjects: number
-  repairedObjects: number
-  /** Failed attempts to upload or to apply retention. */
-  failures: number
-}
-
-export interface TieredLeaderServices extends RemoteLogServices {
-  readonly uploadCounters: UploadCounters
-  readonly queueRetention: QueueRetentionLimit
-  readonly warnings: RateLimitedLog
-}
-
 /** The records below the last stable offset that are not in the store, as of the last check. */
-export interface UploadLag {
+interface UploadLag {
   readonly bytes: number
   /** How long the oldest of them has waited at this leader. */
   readonly ageMs: number
@@ -56,7 +42,7 @@ const DELETION_ATTEMPTS = 3
 
 export class TieredLeader {
   readonly role: LeaderRole
-  readonly #services: TieredLeaderServices
+  readonly #context: TieringContext
   /**
    * Uploads objects, and commits each change of the remote log to the metadata. It is stale until this broker has applied its last commit.
    * A failed change may leave uncommitted objects, which `abandon` turns into garbage.
@@ -76,11 +62,11 @@ export class TieredLeader {
   #wasOvertaken = false
   #failure: { readonly problem: string; readonly count: number; readonly atMs: number } | null = null
 
-  constructor(partition: Partition, role: LeaderRole, services: TieredLeaderServices) {
+  constructor(context: TieringContext, partition: Partition, role: LeaderRole) {
     this.role = role
-    this.#services = services
-    this.#writer = new RemoteLogWriter(partition, role, services)
-    this.#repair = new RemoteLogRepair(role, this.#writer, services)
+    this.#context = context
+    this.#writer = new RemoteLogWriter(context, partition, role)
+    this.#repair = new RemoteLogRepair(context, role, this.#writer)
     this.#backlog = new UploadBacklog(role.log.epochs.entries.at(-1)?.startOffset ?? 0)
   }
 
@@ -200,7 +186,7 @@ export class TieredLeader {
   }
 
   async #upload(): Promise<void> {
-    const { uploadCounters } = this.#services
+    const { uploadCounters } = this.#context
     const sizeBytes = await this.#writer.append(this.#policy.objectBytes)
     uploadCounters.uploadedBytes += sizeBytes
     uploadCounters.uploadedObjects++
@@ -208,7 +194,7 @@ export class TieredLeader {
   }
 
   async #applyRetention(): Promise<void> {
-    const { environment, reader, clockCheck, queueRetention } = this.#services
+    const { environment, reader, clockCheck, queueRetention } = this.#context
     const { topicId, partition, log } = this.role
     this.#isRetentionDue = false
     const time = await clockCheck.now()
@@ -254,11 +240,11 @@ export class TieredLeader {
     const { code, message } = toVltavaError(error)
     const { startOffset, endOffset } = this.#writer.current.range
     if (isDamage(error))
-      this.#services.damage.suspect(this.role, event === 'remote-upload-failed' ? endOffset - 1 : startOffset)
-    this.#services.uploadCounters.failures++
+      this.#context.damage.suspect(this.role, event === 'remote-upload-failed' ? endOffset - 1 : startOffset)
+    this.#context.uploadCounters.failures++
     run.recordFailure(error)
     const fields = { topicId, partition, code, reason: message, waitingBytes: this.#backlog.sizeBytes }
-    this.#services.warnings.warn(event, fields, `${event} ${code}`)
+    this.#context.warnings.warn(event, fields, `${event} ${code}`)
   }
 
   /** Whether a restore is still downloading the partition from a backup. */
@@ -275,7 +261,7 @@ export class TieredLeader {
    * those configs to upload sooner.
    */
   get #policy(): UploadPolicy {
-    const { objectBytes, uploadIntervalMs } = this.#services.settings.remote
+    const { objectBytes, uploadIntervalMs } = this.#context.settings.remote
     const { segmentBytes, segmentMs } = this.role.log.settings
     return {
       objectBytes: Math.min(objectBytes, segmentBytes),
@@ -284,15 +270,15 @@ export class TieredLeader {
   }
 
   get #configs(): ConfigMap {
-    return this.#services.newestImage().topics.get(this.role.topicId)?.configs ?? new Map()
+    return this.#context.newestImage().topics.get(this.role.topicId)?.configs ?? new Map()
   }
 
   get #nowMs(): number {
-    return agingTimeMs(this.#services.environment.clock)
+    return agingTimeMs(this.#context.environment.clock)
   }
 }
 
-function isConflict(error: unknown): boolean {
+function isConflict(error: unknown): error is VltavaError & { readonly code: 'INVALID_UPDATE_VERSION' } {
   return error instanceof VltavaError && error.code === 'INVALID_UPDATE_VERSION'
 }
 
@@ -303,4 +289,76 @@ function gapError(remoteEndOffset: Offset, localStartOffset: Offset): VltavaErro
     `Offsets ${remoteEndOffset} to ${localStartOffset - 1} are neither in the object store nor on the leader's disk, so uploads have stopped. ` +
       `Elect a replica that has them. If none does, deleting the records before offset ${localStartOffset} resumes the uploads.`,
   )
+}
+
+/**
+ * An elected leader whose log ends before the objects in the store must restart its log after them before it serves clients. If some of
+ * those objects are damaged, it cannot do that, and stays in the state "loading". But only the leader may commit changes of the remote log.
+ * So this class repairs the objects, perhaps from the local log, or deletes the records that an operator gives up.
+ */
+export class LoadingLeader {
+  readonly role: ElectedLeader
+  readonly #context: TieringContext
+  /** Commits changes of the remote log through the controller. */
+  readonly #writer: RemoteLogWriter
+  /** Uploads the records of damaged objects again. */
+  readonly #repair: RemoteLogRepair
+  #isRepairing = false
+
+  constructor(context: TieringContext, partition: Partition, leaderEpoch: LeaderEpoch) {
+    this.role = loadingRole(partition, leaderEpoch)
+    this.#context = context
+    this.#writer = new RemoteLogWriter(context, partition, this.role)
+    this.#repair = new RemoteLogRepair(context, this.role, this.#writer)
+  }
+
+  get hasWork(): boolean {
+    return !this.role.hasEnded && !this.#isRepairing && !this.#writer.isStale && this.#repair.isDue
+  }
+
+  /** Takes one step of the repair, and logs its failure. Rejects only after a bug. */
+  async step(run: TaskRun): Promise<void> {
+    const { topicId, partition } = this.role
+    this.#isRepairing = true
+    try {
+      await this.#repair.step()
+    } catch (error) {
+      if (error instanceof AssertionError) throw error
+      if (this.role.hasEnded) return
+      run.recordFailure(error)
+      this.#context.warnings.warn('remote-repair-failed', { topicId, partition, error })
+    } finally {
+      this.#isRepairing = false
+    }
+  }
+
+  /** Gives up the records below the offset, by committing a later start of the remote log. */
+  async deleteBefore(offset: Offset): Promise<void> {
+    await this.#writer.advanceStart(offset).catch((error: unknown) => {
+      throw isConflict(error) ? new VltavaError('OFFSET_NOT_AVAILABLE', error.message) : error
+    })
+  }
+}
+
+/**
+ * Stands in for the leader role that the partition cannot take yet. It ends when the partition takes a role, changes its epoch or closes.
+ */
+function loadingRole(hosted: Partition, leaderEpoch: LeaderEpoch): ElectedLeader {
+  const { topicId, partition, log } = hosted
+  return {
+    kind: 'loading',
+    topicId,
+    partition,
+    leaderEpoch,
+    log,
+    truncations: 0,
+    highWatermark: log.remoteRange?.endOffset ?? 0,
+    get bounds() {
+      return replicaBounds(log, hosted.highWatermark)
+    },
+    get hasEnded() {
+      return hosted.isClosed || !hosted.isWithoutRoleIn(leaderEpoch)
+    },
+    read: (request) => hosted.read(request),
+  }
 }

@@ -12,22 +12,18 @@ import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
 import type { RetentionClockReading } from '../../../core/log/retention.ts'
 import { partitionOf } from '../../../core/metadata/cluster-image.ts'
 import { type ConfigMap, isTiered, localRetentionOf } from '../../../core/metadata/settings/topic-configs.ts'
+import { commitRemoteLog } from '../../../formats/protocol/object-storage/commit-remote-log.ts'
 import { SegmentRemovedError } from '../../../io/storage/files/file-pool.ts'
 import type { Offset } from '../../../model/ids.ts'
+import type { RemoteLogCommit } from '../../../model/object-storage/remote-log-commit.ts'
+import { REMOTE_LOG_COMMITS_MAX } from '../../../model/object-storage/upload-limits.ts'
 import type { NodeFinding } from '../../../model/problems.ts'
+import { PeerRequestBatcher } from '../../cluster/peers.ts'
 import type { Partition } from '../../partition/partition.ts'
-import type { LocalCopyGuard } from '../damage/local-copy-guard.ts'
-import { LoadingLeader } from './loading-leader.ts'
-import { createRemoteLogCommitter } from './remote-log-committer.ts'
-import type { RemoteLogServices } from './remote-log-writer.ts'
-import { TieredLeader, type TieredLeaderServices, type UploadCounters } from './tiered-leader.ts'
+import type { StoreContext } from '../common/store-context.ts'
+import type { CommitResult, TieringContext, UploadCounters } from './remote-log-writer.ts'
+import { LoadingLeader, TieredLeader } from './tiered-leader.ts'
 import { endOfFirstSegments, planLocalRetention } from './tiered-retention.ts'
-
-export interface TieringManagerOptions
-  extends Omit<RemoteLogServices, 'commit'>,
-    Pick<TieredLeaderServices, 'queueRetention'> {
-  readonly copyGuard: Pick<LocalCopyGuard, 'deletableBelow'>
-}
 
 /** The sum of the bytes, and the highest of the times, of the partitions that this broker leads. */
 export interface TieringStats extends Readonly<UploadCounters> {
@@ -45,8 +41,7 @@ const CONCURRENT_LOCAL_DELETIONS = 8
 const LOCAL_DELETION_STEP_BYTES = 256 * 1024 * 1024
 
 export class TieringManager {
-  readonly #options: TieringManagerOptions
-  readonly #services: TieredLeaderServices
+  readonly #context: TieringContext
   readonly #checks: PeriodicTask
   readonly #leaders = new Map<Partition, TieredLeader>()
   readonly #loadingLeaders = new WeakMap<Partition, LoadingLeader>()
@@ -56,30 +51,29 @@ export class TieringManager {
   readonly #localDeletions: TaskLoop
   #runningSteps = 0
 
-  constructor(options: TieringManagerOptions) {
-    this.#options = options
-    this.#checks = options.tasks.every(
+  constructor(context: StoreContext) {
+    this.#context = {
+      ...context,
+      commit: createRemoteLogCommitter(context),
+      uploadCounters: { uploadedBytes: 0, uploadedObjects: 0, repairedObjects: 0, failures: 0 },
+      warnings: new RateLimitedLog(context.environment),
+    }
+    this.#checks = context.tasks.every(
       { name: 'tiering-check', onError: 'fatal', isCleanup: true },
       () => this.#checkIntervalMs,
       (run) => this.#checkPartitions(run),
     )
-    this.#localDeletions = options.tasks.whenWoken(
+    this.#localDeletions = context.tasks.whenWoken(
       { name: 'tiering-local-retention', onError: 'fatal', isCleanup: true },
       (run) => this.#deleteExpired(run),
     )
-    options.tasks.listenToSkips({
+    context.tasks.listenToSkips({
       activity: () => (this.#runningSteps > 0 ? { what: 'a tiered topic waits for the object store' } : null),
     })
-    this.#services = {
-      ...options,
-      commit: createRemoteLogCommitter(options),
-      uploadCounters: { uploadedBytes: 0, uploadedObjects: 0, repairedObjects: 0, failures: 0 },
-      warnings: new RateLimitedLog(options.environment),
-    }
   }
 
   get stats(): TieringStats {
-    const stats = { ...this.#services.uploadCounters, lagBytes: 0, lagMs: 0, overdueMs: 0 }
+    const stats = { ...this.#context.uploadCounters, lagBytes: 0, lagMs: 0, overdueMs: 0 }
     for (const { role, lag } of this.#leaders.values()) {
       if (role.hasEnded) continue
       stats.lagBytes += lag.bytes
@@ -132,7 +126,7 @@ export class TieringManager {
     const known = this.#leaders.get(partition)
     if (known?.role === role) return known
     if (!remote?.remoteLog.range.manifest && this.#tieredConfigsOf(partition) === null) return null
-    const leader = new TieredLeader(partition, role, this.#services)
+    const leader = new TieredLeader(this.#context, partition, role)
     this.#leaders.set(partition, leader)
     this.#checks.reschedule()
     return leader
@@ -146,22 +140,22 @@ export class TieringManager {
     if (partition.remote?.remoteLog.damage === undefined || partition.remote.problem === null) return null
     const known = this.#loadingLeaders.get(partition)
     if (known?.role.hasEnded === false) return known
-    const assigned = partitionOf(this.#options.image(), partition)
-    if (assigned?.leader !== this.#options.nodeId || !partition.isWithoutRoleIn(assigned.leaderEpoch))
+    const assigned = partitionOf(this.#context.image(), partition)
+    if (assigned?.leader !== this.#context.nodeId || !partition.isWithoutRoleIn(assigned.leaderEpoch))
       return null
-    const leader = new LoadingLeader(partition, assigned.leaderEpoch, this.#services)
+    const leader = new LoadingLeader(this.#context, partition, assigned.leaderEpoch)
     this.#loadingLeaders.set(partition, leader)
     return leader
   }
 
   #tieredConfigsOf({ topicId }: Partition): ConfigMap | null {
-    const configs = this.#options.newestImage().topics.get(topicId)?.configs
+    const configs = this.#context.newestImage().topics.get(topicId)?.configs
     return configs !== undefined && isTiered(configs) ? configs : null
   }
 
   /** A broker sets no timer until its cluster has a store, or it leads a tiered partition. */
   get #checkIntervalMs(): number {
-    const { newestImage, settings } = this.#options
+    const { newestImage, settings } = this.#context
     return newestImage().objectStoreId !== null || this.#leaders.size > 0
       ? settings.remote.taskIntervalMs
       : NEVER
@@ -169,11 +163,11 @@ export class TieringManager {
 
   async #checkPartitions(run: TaskRun): Promise<void> {
     for (const [partition, { role }] of this.#leaders) if (role.hasEnded) this.#leaders.delete(partition)
-    const { registry, clockCheck, probe } = this.#options
+    const { registry, clockCheck, probe } = this.#context
     let time: RetentionClockReading | null = null
     let checkedCount = 0
     for (const partition of [...registry.hostedPartitions]) {
-      if (this.#options.tasks.isStopped) return
+      if (this.#context.tasks.isStopped) return
       const leader = this.#leaderOf(partition)
       const loading = this.#loadingLeaderOf(partition)
       if (loading !== null) this.#schedule(loading)
@@ -192,13 +186,13 @@ export class TieringManager {
       }
       if (leader !== null) this.#schedule(leader)
       // Most checks need no I/O, so thousands of them would block the event loop.
-      if (++checkedCount % PARTITIONS_PER_TURN === 0) await this.#options.tasks.sleep(0)
+      if (++checkedCount % PARTITIONS_PER_TURN === 0) await this.#context.tasks.sleep(0)
     }
     if (this.#expired.size > 0) this.#localDeletions.wake()
   }
 
   async #deleteExpired(run: TaskRun): Promise<number> {
-    const { tasks, probe } = this.#options
+    const { tasks, probe } = this.#context
     await forEachConcurrently([...this.#expired], CONCURRENT_LOCAL_DELETIONS, async (partition) => {
       const hasMore =
         !tasks.isStopped &&
@@ -225,7 +219,7 @@ export class TieringManager {
    * another owner could delete the objects. Resolves to whether more segments are due.
    */
   async #applyLocalRetention(partition: Partition): Promise<boolean> {
-    const { clockCheck, copyGuard, probe } = this.#options
+    const { clockCheck, copyGuard, probe } = this.#context
     const plannedBelow = await this.#expiredBelow(partition, await clockCheck.now())
     if (plannedBelow === null || !(await probe.ownership?.mayDelete())) return false
     const stepEnd = await endOfFirstSegments(partition.log, LOCAL_DELETION_STEP_BYTES)
@@ -237,7 +231,7 @@ export class TieringManager {
     await partition.remote?.deleteLocalBefore(offset)
     const { topicId, partition: index, localLogStartOffset } = partition.log
     if (localLogStartOffset === previousStartOffset) return false
-    this.#options.environment.log.info('local-retention', { topicId, partition: index, localLogStartOffset })
+    this.#context.environment.log.info('local-retention', { topicId, partition: index, localLogStartOffset })
     return stepEnd < plannedBelow
   }
 
@@ -245,18 +239,18 @@ export class TieringManager {
     if (error instanceof AssertionError) throw error
     if (isClosed || error instanceof SegmentRemovedError) return
     run.recordFailure(error)
-    this.#services.warnings.warn('retention-failed', { topicId, partition, error })
+    this.#context.warnings.warn('retention-failed', { topicId, partition, error })
   }
 
   /** Queues the leader if it has work, and starts the steps of queued leaders up to the limit of concurrent uploads. */
   #schedule(leader: TieredLeader | LoadingLeader): void {
-    if (this.#options.tasks.isStopped) return
+    if (this.#context.tasks.isStopped) return
     if (leader.hasWork) this.#queue.add(leader)
     for (const next of this.#queue) {
-      if (this.#runningSteps >= this.#options.settings.remote.uploadConcurrency) return
+      if (this.#runningSteps >= this.#context.settings.remote.uploadConcurrency) return
       this.#queue.delete(next)
       if (next.hasWork)
-        this.#options.tasks.spawn({ name: 'tiering-upload', onError: 'fatal' }, (run) =>
+        this.#context.tasks.spawn({ name: 'tiering-upload', onError: 'fatal' }, (run) =>
           this.#step(next, run),
         )
     }
@@ -266,8 +260,31 @@ export class TieringManager {
     this.#runningSteps++
     await leader.step(run)
     // Yield to the event loop, because a step may finish without any I/O.
-    await this.#options.tasks.sleep(0)
+    await this.#context.tasks.sleep(0)
     this.#runningSteps--
     this.#schedule(leader)
   }
+}
+
+const COMMIT_TIMEOUT_MS = 5_000
+
+/**
+ * Sends the leaders' changes of their remote logs to the controller, in batches.
+ * At most two commits of each partition wait: one of its uploads or retention, and one of DeleteRecords.
+ */
+function createRemoteLogCommitter({
+  controllerChannel,
+  whenApplied,
+}: StoreContext): TieringContext['commit'] {
+  const timeout = { timeoutMs: COMMIT_TIMEOUT_MS, isAdaptive: true }
+  const batcher = new PeerRequestBatcher<RemoteLogCommit, CommitResult, 'controller'>({
+    inFlightMax: 1,
+    itemsMax: REMOTE_LOG_COMMITS_MAX,
+    async send(_, partitions) {
+      const response = await controllerChannel.request(commitRemoteLog, { partitions }, timeout)
+      await whenApplied(response.metadataOffset, COMMIT_TIMEOUT_MS)
+      return response.partitions
+    },
+  })
+  return (commit) => batcher.send('controller', commit)
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
-import type { ClaimContext } from '../../../../src/broker/object-storage/ownership/claim-chain.ts'
-import { PrefixOwnership } from '../../../../src/broker/object-storage/ownership/prefix-ownership.ts'
+import type { FeatureContext } from '../../../../src/broker/feature/broker-feature.ts'
+import { PrefixOwnership } from '../../../../src/broker/object-storage/common/prefix-ownership.ts'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
 import type { DecisionContext } from '../../../../src/core/metadata/decisions/decision.ts'
 import { applyBatch } from '../../../../src/core/metadata/image-apply.ts'
@@ -25,19 +25,20 @@ function startCluster(buckets: MemoryBuckets, image: ClusterImage, seed: number)
     cluster.image = applyBatch(cluster.image, records, nextOffset)
     return await Promise.resolve(response)
   }
-  const ownership = new PrefixOwnership({
-    nodeId: 1,
-    environment: { clock: new ManualClock(), cpu, random: seededRandom(seed), log: new RecordingLog() },
-    settings: { remote: { claimWaitMs: 0 } },
-    store: new MemoryObjectStore({ buckets, random: seededRandom(seed) }),
-    controllerChannel: { request } as unknown as ClaimContext['controllerChannel'],
-    image: (): ClusterImage => cluster.image,
-    freshImage: (): Promise<ClusterImage> => Promise.resolve(cluster.image),
-    whenApplied: () => Promise.resolve(),
-    site: () => Promise.resolve(SITE),
-    peerSites: () => Promise.resolve({ sites: new Map(), silent: [] }),
-    onRival: () => {},
-  })
+  const ownership = new PrefixOwnership(
+    {
+      nodeId: 1,
+      environment: { clock: new ManualClock(), cpu, random: seededRandom(seed), log: new RecordingLog() },
+      settings: { remote: { claimWaitMs: 0 } },
+      controllerChannel: { request },
+      image: (): ClusterImage => cluster.image,
+      freshImage: (): Promise<ClusterImage> => Promise.resolve(cluster.image),
+      whenApplied: () => Promise.resolve(),
+    } as unknown as FeatureContext,
+    new MemoryObjectStore({ buckets, random: seededRandom(seed) }),
+    () => Promise.resolve(SITE),
+    () => {},
+  )
   const check = async (): Promise<boolean> => {
     const inspection = await ownership.inspect()
     const established = inspection && (await ownership.establish(inspection))

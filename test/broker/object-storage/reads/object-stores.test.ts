@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import type { BrokerContext } from '../../../../src/broker/cluster/broker-context.ts'
 import { ObjectStores } from '../../../../src/broker/object-storage/reads/object-stores.ts'
 import { storeSettings } from '../../../../src/core/metadata/settings/current-settings.ts'
 import { MemoryBuckets, MemoryObjectStore } from '../../../../src/io/object-storage/store/memory-store.ts'
@@ -8,10 +9,10 @@ function setUp() {
   const adapters: MemoryObjectStore[] = []
   const stores = new ObjectStores({
     environment: {
-      openObjectStore: (url) => adapters[adapters.push(new MemoryObjectStore({ url, buckets })) - 1]!,
+      openObjectStore: (url: string) => adapters[adapters.push(new MemoryObjectStore({ url, buckets })) - 1]!,
     },
     settings: { remote: { ...storeSettings(() => null), url: 'memory://own' } },
-  })
+  } as unknown as BrokerContext)
   return { buckets, adapters, stores, own: stores.own! }
 }
 

@@ -4,12 +4,12 @@ import { deferred } from '../../../../src/base/async/deferred.ts'
 import { TaskScope } from '../../../../src/base/async/task-scope.ts'
 import { silentLog } from '../../../../src/base/log.ts'
 import { seededRandom } from '../../../../src/base/random.ts'
-import {
-  RemoteReads,
-  type RemoteReadsOptions,
-} from '../../../../src/broker/object-storage/reads/remote-reads.ts'
+import type { RemoteReadContext } from '../../../../src/broker/object-storage/reads/object-stores.ts'
+import { RemoteReads } from '../../../../src/broker/object-storage/reads/remote-reads.ts'
 import { type Replica, readReplica } from '../../../../src/broker/partition/replica-read.ts'
 import { findTimestamp } from '../../../../src/broker/partition/timestamp-search.ts'
+import { EMPTY_IMAGE } from '../../../../src/core/metadata/cluster-image.ts'
+import { partitionDirectory } from '../../../../src/core/object-storage/object-names.ts'
 import { baseOffsetOf } from '../../../../src/formats/record/batch-format.ts'
 import { updateRange, writeObject } from '../../../../src/io/object-storage/log/object-writer.ts'
 import { PartitionObjects } from '../../../../src/io/object-storage/log/partition-objects.ts'
@@ -27,6 +27,7 @@ import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
 import { MemoryProcess } from '../../../../src/testing/process/memory-process.ts'
 import { batchOf, cpu, record } from '../../../formats/record/batches.ts'
 
+const DIRECTORY = partitionDirectory('cluster', 'topic', 0)
 const END = 20
 const BATCHES = Array.from({ length: END }, (_, offset) => {
   const batch = batchOf([record('x'.repeat(900), { timestampMs: 100 + offset })])
@@ -48,7 +49,7 @@ async function setUp(cacheBytes = 2 ** 20) {
     log: silentLog,
     process: { fail: expect.unreachable },
   }
-  const objects = new PartitionObjects({ store, directory: 'log/' })
+  const objects = new PartitionObjects({ store, directory: DIRECTORY })
   const reader = new RemoteLogReader({ environment, cacheBytes })
   const context = { objects, reader, environment, tag: { leaderEpoch: 0, version: 1 } }
   const source = {
@@ -63,17 +64,21 @@ async function setUp(cacheBytes = 2 ** 20) {
   })
   let woken = deferred<void>()
   const wokenKeys: PartitionKey[] = []
-  const remoteReads = new RemoteReads({
-    environment: environment as unknown as RemoteReadsOptions['environment'],
-    reader,
-    tasks: new TaskScope({ clock: environment.clock, process: new MemoryProcess() }),
-    objectsOf: () => objects,
-    onLoaded(key) {
+  const remoteReads = new RemoteReads(
+    {
+      environment,
+      reader,
+      tasks: new TaskScope({ clock: environment.clock, process: new MemoryProcess() }),
+      stores: { own: store },
+      newestImage: () => ({ ...EMPTY_IMAGE, clusterId: 'cluster' }),
+      onDamage: () => {},
+    } as unknown as RemoteReadContext,
+    (key) => {
       wokenKeys.push(key)
       woken.resolve()
       woken = deferred()
     },
-  })
+  )
   const disk = deferred<unknown>()
   const starts = { logStartOffset: 0, localLogStartOffset: 0, firstReadableOffset: 0 }
   const log = {
@@ -131,7 +136,7 @@ describe('RemoteReads', () => {
 
   it('OBJ-12: the manifest is replaced and deleted during a read -> a retry, not damage', async () => {
     const { remoteReads, log, bucket } = await setUp()
-    bucket.remove(`log/${log.remoteRange.manifest}`)
+    bucket.remove(`${DIRECTORY}${log.remoteRange.manifest}`)
     const reading = remoteReads.read(log, REQUEST)
     log.remoteRange = emptyRange(END)
     await expect(reading).rejects.toMatchObject({ code: 'OFFSET_NOT_AVAILABLE' })

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { TaskScope } from '../../../../src/base/async/task-scope.ts'
+import type { StoreContext } from '../../../../src/broker/object-storage/common/store-context.ts'
 import { ObjectCollector } from '../../../../src/broker/object-storage/tiering/object-collector.ts'
 import {
   type ClusterImage,
@@ -38,18 +39,20 @@ class World {
   hasQuorum = true
 
   start({ nodeId = 1, batchKeys = 1_000, hasStore = true } = {}): ObjectCollector {
-    const collector = new ObjectCollector({
-      nodeId,
+    const collector = new ObjectCollector(
+      {
+        nodeId,
+        environment: { ...this.log.environment, log: this.events },
+        tasks: this.tasks,
+        settings: { remote: { cleanupIntervalMs: INTERVAL_MS, deleteDelayMs: DELAY_MS } },
+        stores: { own: hasStore ? this.log.store : null },
+        probe: this.probe,
+        image: () => this.staleImage ?? this.image,
+        freshImage: () =>
+          this.hasQuorum ? Promise.resolve(this.image) : Promise.reject(new VltavaError('REQUEST_TIMED_OUT')),
+      } as unknown as StoreContext,
       batchKeys,
-      environment: { ...this.log.environment, log: this.events },
-      tasks: this.tasks,
-      settings: { remote: { cleanupIntervalMs: INTERVAL_MS, deleteDelayMs: DELAY_MS } },
-      stores: { own: hasStore ? this.log.store : null },
-      probe: this.probe,
-      image: () => this.staleImage ?? this.image,
-      freshImage: () =>
-        this.hasQuorum ? Promise.resolve(this.image) : Promise.reject(new VltavaError('REQUEST_TIMED_OUT')),
-    })
+    )
     collector.start()
     return collector
   }

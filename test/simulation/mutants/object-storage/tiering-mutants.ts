@@ -62,7 +62,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     name: 'an object lists no aborted transactions',
     item: 'OBJ-16',
     edit: {
-      file: 'src/broker/object-storage/tiering/log-uploader.ts',
+      file: 'src/broker/object-storage/common/log-uploader.ts',
       text: 'return [...byMarkerOffset.values()]',
       replacement: 'return []',
     },
@@ -133,7 +133,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     name: 'a replica trusts the size of an object',
     item: 'OBJ-20',
     edit: {
-      file: 'src/broker/object-storage/damage/local-copy-guard.ts',
+      file: 'src/broker/object-storage/common/damage-reporter.ts',
       text: 'readsRecords: () => true',
       replacement: 'readsRecords: () => false',
     },

@@ -73,7 +73,7 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     name: 'the health check overlooks lost history',
     item: 'REMEDY',
     edit: {
-      file: 'src/broker/object-storage/check/damage-problems.ts',
+      file: 'src/broker/object-storage/store-problems.ts',
       text: 'if (lost.length === 0) return',
       replacement: 'if (lost.length >= 0) return',
     },

@@ -1,32 +1,70 @@
-// In a takeover, this cluster becomes the owner of a prefix in the object store that another cluster with the same id has used (ADR 70).
-// This file shows what that means: which objects and backups the metadata does not know, and which it needs but the store lacks. It only
-// reads.
-import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
-import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import { type ClusterImage, hasKnownBackup } from '../../../core/metadata/cluster-image.ts'
-import { type ManifestReference, rootOf } from '../../../core/object-storage/manifest.ts'
+// Serves `vltava store take-over`. A cluster that seems to be a copy of another may not write to their common prefix in the object store.
+// With this command, an operator first sees what a takeover would mean, and then makes this cluster the owner (ADR 70).
+
+import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import { type ClusterImage, hasKnownBackup } from '../../core/metadata/cluster-image.ts'
+import { ownershipOf } from '../../core/metadata/object-storage/decide-store-ownership.ts'
+import { type ManifestReference, rootOf } from '../../core/object-storage/manifest.ts'
+import { logsDirectory, parseObjectName, partitionDirectory } from '../../core/object-storage/object-names.ts'
 import {
-  logsDirectory,
-  parseObjectName,
-  partitionDirectory,
-} from '../../../core/object-storage/object-names.ts'
-import {
+  planStoreTakeover,
   type StoreTakeoverReport,
   TAKEOVER_ROWS_MAX,
-} from '../../../formats/protocol/object-storage/store-ownership.ts'
-import { BackupCatalog, isPublished } from '../../../io/object-storage/backups/backup-catalog.ts'
-import { loadManifest, PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
-import {
-  listInBatches,
-  listObjects,
-  type ObjectStore,
-} from '../../../io/object-storage/store/object-store.ts'
-import { VltavaError } from '../../../model/errors.ts'
-import type { Offset } from '../../../model/ids.ts'
-import { BACKUPS_MAX } from '../../../model/object-storage/backup-state.ts'
-import { COLLECTOR_BATCH_KEYS, COLLECTOR_CONCURRENCY } from '../../../model/object-storage/object-limits.ts'
-import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
-import { findUnknownObjects } from '../tiering/garbage-search.ts'
+  takeOverStore,
+} from '../../formats/protocol/object-storage/store-ownership.ts'
+import { BackupCatalog, isPublished } from '../../io/object-storage/backups/backup-catalog.ts'
+import { loadManifest, PartitionObjects } from '../../io/object-storage/log/partition-objects.ts'
+import { listInBatches, listObjects, type ObjectStore } from '../../io/object-storage/store/object-store.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import { BACKUPS_MAX } from '../../model/object-storage/backup-state.ts'
+import { COLLECTOR_BATCH_KEYS, COLLECTOR_CONCURRENCY } from '../../model/object-storage/object-limits.ts'
+import type { RemoteRange } from '../../model/object-storage/remote-log.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import { type AuthorizingRouter, perRequest } from '../../security/acl/native-policy.ts'
+import { PolledCalls } from '../feature/polled-calls.ts'
+import type { PrefixOwnership } from './common/prefix-ownership.ts'
+import type { StoreContext } from './common/store-context.ts'
+import { findUnknownObjects } from './tiering/garbage-search.ts'
+
+/** The plans that a broker works on at once. Each lists the whole prefix. */
+const PLANS_MAX = 2
+
+export function addTakeoverHandlers(router: AuthorizingRouter, context: StoreContext): void {
+  const plans = new PolledCalls<StoreTakeoverReport>(context, 'takeover-plan', PLANS_MAX)
+  router.handle(planStoreTakeover, perRequest(ACTIONS.alterCluster), async ({ body }) => ({
+    body: { result: await plans.poll(body, () => plan(context)) },
+  }))
+  router.handle(takeOverStore, perRequest(ACTIONS.alterCluster), async ({ body }) => {
+    const { ownership, refusal } = await inspect(context)
+    // Take over only if that changes something, so that a repeated request has no effect. For the owner, the one possible change is to give
+    // up the unknown objects, which the metadata does not name and which are spared while `keepId` is set.
+    if (refusal !== null || (body.deletesUnknown && ownershipOf(context.image()).keepId !== null))
+      await ownership.takeOver(body.deletesUnknown ? 'delete' : 'keep')
+    return { body: {} }
+  })
+}
+
+async function plan(context: StoreContext): Promise<StoreTakeoverReport> {
+  const { store, refusal } = await inspect(context)
+  const { cpu } = context.environment
+  return { refusal, ...(await compareWithStore({ store, cpu, image: context.image() })) }
+}
+
+/** Finds out who owns the prefix. `refusal` says why this cluster does not; it is null if this cluster is the owner. */
+async function inspect({ stores, probe, freshImage }: StoreContext): Promise<{
+  readonly store: ObjectStore
+  readonly ownership: PrefixOwnership
+  readonly refusal: string | null
+}> {
+  const { ownership } = probe
+  if (stores.own === null || ownership === null) throw new VltavaError('INVALID_CONFIG', probe.problem!)
+  await freshImage()
+  await probe.requireRightStore(stores.own)
+  const refusal = (await ownership.inspect()) === null ? ownership.refusal!.message : null
+  return { store: stores.own, ownership, refusal }
+}
 
 interface Comparison {
   readonly store: ObjectStore
@@ -36,9 +74,10 @@ interface Comparison {
 
 type Report<Field extends keyof StoreTakeoverReport> = Pick<StoreTakeoverReport, Field>
 
-export async function compareWithStore(
-  comparison: Comparison,
-): Promise<Omit<StoreTakeoverReport, 'refusal'>> {
+/**
+ * Shows what a takeover means: which objects and backups the metadata does not know, and which it needs but the store lacks. It only reads.
+ */
+async function compareWithStore(comparison: Comparison): Promise<Omit<StoreTakeoverReport, 'refusal'>> {
   const { store, image } = comparison
   const backups = await compareBackups(comparison)
   // Leave out the backups that the store has lost. Their lists of partitions cannot be read, so objects that only they named count as

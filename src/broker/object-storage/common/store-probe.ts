@@ -12,8 +12,9 @@ import { settledWithin } from '../../../base/async/settled-within.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
+import { equalBytes, toBase64Url } from '../../../base/bytes.ts'
 import { messageWithCauses } from '../../../base/error-causes.ts'
-import { randomId } from '../../../base/random.ts'
+import { type Random, randomBytes, randomId } from '../../../base/random.ts'
 import {
   type BrokerImage,
   type ClusterImage,
@@ -30,6 +31,8 @@ import {
 import { describeBrokerSite } from '../../../formats/protocol/object-storage/store-ownership.ts'
 import {
   ignoreRefusal,
+  isRefusal,
+  listObjects,
   type ObjectStore,
   unavailableError,
 } from '../../../io/object-storage/store/object-store.ts'
@@ -38,10 +41,8 @@ import type { BrokerEpoch, NodeId } from '../../../model/ids.ts'
 import type { BrokerSite } from '../../../model/object-storage/store-ownership.ts'
 import type { AuthorizingRouter } from '../../../security/acl/native-policy.ts'
 import type { FeatureContext } from '../../feature/broker-feature.ts'
-import { type BrokerLocation, readBrokerSite, readPeerSites } from '../ownership/broker-site.ts'
-import { type Inspection, PrefixOwnership } from '../ownership/prefix-ownership.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
-import { TestObjects } from './test-objects.ts'
+import { type Inspection, PrefixOwnership, readBrokerSite } from './prefix-ownership.ts'
 
 /** The time between two checks, or rounds. While all is well, a check costs two requests to the store. */
 const CHECK_INTERVAL_MS = 30_000
@@ -52,15 +53,11 @@ const READY_WAIT_MS = 5_000
 /** Between attempts to delete the test objects that the store has refused to delete. */
 const CLEANUP_BACKOFF: Backoff = { baseMs: CHECK_INTERVAL_MS, maxMs: 3_600_000 }
 
-export interface StoreProbeOptions extends FeatureContext {
-  readonly stores: Pick<ObjectStores, 'own' | 'ungated' | 'setGate'>
-  readonly location: BrokerLocation
-}
-
 export class StoreProbe {
   /** Makes and checks this cluster's claims, which is condition 4. A rival is a newer claim of another cluster. null without a store. */
   readonly ownership: PrefixOwnership | null = null
-  readonly #options: StoreProbeOptions
+  readonly #context: FeatureContext
+  readonly #stores: ObjectStores
   readonly #loop: TaskLoop
   #problem: string | null
   #hasPermissions = false
@@ -82,27 +79,27 @@ export class StoreProbe {
   #round: Promise<unknown> | null = null
   #hasFailed = false
 
-  constructor(options: StoreProbeOptions) {
-    this.#options = options
-    this.#loop = options.tasks.whenWoken(
+  constructor(context: FeatureContext, stores: ObjectStores) {
+    this.#context = context
+    this.#stores = stores
+    this.#loop = context.tasks.whenWoken(
       { name: 'object-store-check', onError: { retry: Error, backoff: BACKOFF } },
       (run) => this.#runRound(run),
     )
-    const { own, ungated } = options.stores
+    const { own, ungated } = stores
     if (ungated !== null) {
-      this.ownership = new PrefixOwnership({
-        ...options,
-        store: ungated,
-        site: () => this.#readSite(),
-        peerSites: () => readPeerSites(options),
-        onRival: () => this.#loop.wake(),
-      })
-      options.stores.setGate(this.ownership)
+      this.ownership = new PrefixOwnership(
+        context,
+        ungated,
+        () => this.#readSite(),
+        () => this.#loop.wake(),
+      )
+      stores.setGate(this.ownership)
     }
     this.#problem =
       own === null
-        ? `Broker ${options.nodeId} has no object store. Set remote.storage.url on every broker.`
-        : `Broker ${options.nodeId} has not finished checking the object store ${own.url}.`
+        ? `Broker ${context.nodeId} has no object store. Set remote.storage.url on every broker.`
+        : `Broker ${context.nodeId} has not finished checking the object store ${own.url}.`
   }
 
   /** Why nothing may be uploaded or deleted; null if the store is ready. */
@@ -122,25 +119,24 @@ export class StoreProbe {
 
   /** Checks again if there is a problem. @throws VltavaError INVALID_CONFIG without a store; REMOTE_STORAGE_UNAVAILABLE */
   async requireReady(): Promise<void> {
-    const { stores, environment } = this.#options
     if (this.#problem === null) return
     if (this.#round === null) this.#loop.runNow()
-    if (this.#round !== null && !this.#options.tasks.isStopped)
-      await settledWithin(environment.clock, [this.#round], READY_WAIT_MS)
+    if (this.#round !== null && !this.#context.tasks.isStopped)
+      await settledWithin(this.#context.environment.clock, [this.#round], READY_WAIT_MS)
     if (this.#problem !== null)
       throw new VltavaError(
-        stores.own === null ? 'INVALID_CONFIG' : 'REMOTE_STORAGE_UNAVAILABLE',
+        this.#stores.own === null ? 'INVALID_CONFIG' : 'REMOTE_STORAGE_UNAVAILABLE',
         this.#problem,
       )
   }
 
   /** The first check starts here, once the broker is active. So a store that is down never delays a start. */
   onImage(): void {
-    if (this.#options.stores.own === null) {
+    if (this.#stores.own === null) {
       this.#checkMissingUrl()
       return
     }
-    const { brokers, objectStoreId, storeOwnership } = this.#options.image()
+    const { brokers, objectStoreId, storeOwnership } = this.#context.image()
     // A new claim of another broker needs a check only if this broker is not the owner yet, or if deletions start or stop waiting.
     const claim = `${storeOwnership?.waitingSince} ${this.ownership?.isOwner || storeOwnership?.generation}`
     const isSame = brokers === this.#seen?.brokers && objectStoreId === this.#seen.objectStoreId
@@ -160,11 +156,11 @@ export class StoreProbe {
 
   /** @throws VltavaError REMOTE_STORAGE_UNAVAILABLE if the URL names another store than that of the metadata */
   async requireRightStore(store: ObjectStore): Promise<void> {
-    if (isStorePinned(this.#options.image())) await this.#requireMarker(store)
+    if (isStorePinned(this.#context.image())) await this.#requireMarker(store)
   }
 
   async #readSite(): Promise<BrokerSite> {
-    this.#site ??= await readBrokerSite(this.#options.environment, this.#options.location)
+    this.#site ??= await readBrokerSite(this.#context)
     return this.#site
   }
 
@@ -173,14 +169,14 @@ export class StoreProbe {
    * broker can report it.
    */
   #checkMissingUrl(): void {
-    const lacksUrl = isStorePinned(this.#options.image())
+    const lacksUrl = isStorePinned(this.#context.image())
     if (lacksUrl && !this.#hasFailed)
-      this.#options.environment.log.warn('object-store-unusable', { reason: this.#problem })
+      this.#context.environment.log.warn('object-store-unusable', { reason: this.#problem })
     this.#hasFailed = lacksUrl
   }
 
   async #lookFor(key: string): Promise<string | null> {
-    const { own } = this.#options.stores
+    const { own } = this.#stores
     if (own === null) return 'It has no remote.storage.url. Set it on every broker.'
     if ((await own.head(key)) !== null) return null
     return `Its ${own.url} is a different store. Give every broker the same bucket and prefix, or a directory that all of them share.`
@@ -191,16 +187,17 @@ export class StoreProbe {
    * without the guard that lets only the owner change it.
    */
   async #runRound(run: TaskRun): Promise<number> {
-    const { stores, image, nodeId, brokerEpoch } = this.#options
+    const { image, nodeId, brokerEpoch } = this.#context
+    const { ungated } = this.#stores
     const self = image().brokers.get(nodeId)
     // Until the image shows its current registration as active, the broker may still be replaying old metadata.
     const isActive = isBrokerActive(self) && self?.brokerEpoch === brokerEpoch()
-    if (stores.ungated === null || this.ownership === null || !isActive) {
+    if (ungated === null || this.ownership === null || !isActive) {
       run.skip()
       return NEVER
     }
     const { ownership } = this
-    const round = this.#check(stores.ungated, ownership).then(
+    const round = this.#check(ungated, ownership).then(
       (inspection) => {
         const { refusal } = ownership
         this.#finishRound(inspection === null ? `${refusal?.message}. ${refusal?.advice}` : null)
@@ -214,7 +211,7 @@ export class StoreProbe {
     )
     this.#round = round
     const inspection = await round
-    if (inspection === null || this.#options.tasks.isStopped) return CHECK_INTERVAL_MS
+    if (inspection === null || this.#context.tasks.isStopped) return CHECK_INTERVAL_MS
     await ownership.renew(inspection)
     await this.#retryCleanup()
     // After a tentative claim, deletions wait for `waitLeftMs` so that another cluster can object. If that wait ends before the next
@@ -223,21 +220,21 @@ export class StoreProbe {
   }
 
   async #retryCleanup(): Promise<void> {
-    const nowMs = this.#options.environment.clock.monotonicMs()
+    const nowMs = this.#context.environment.clock.monotonicMs()
     if (this.deletionRefusal === null) this.#cleanup = { attempts: 0, dueAtMs: 0 }
     if (this.deletionRefusal === null || nowMs < this.#cleanup.dueAtMs) return
     const attempts = this.#cleanup.attempts + 1
     this.#cleanup = { attempts, dueAtMs: nowMs + backoffDelayMs(CLEANUP_BACKOFF, attempts) }
     if (attempts > 1) await this.#testObjects?.deleteAll()
-    else this.#options.environment.log.warn('object-store-refuses-deletes', { reason: this.deletionRefusal })
+    else this.#context.environment.log.warn('object-store-refuses-deletes', { reason: this.deletionRefusal })
   }
 
   #finishRound(problem: string | null): void {
     this.#round = null
-    if (this.#options.tasks.isStopped) return
-    const { log } = this.#options.environment
+    if (this.#context.tasks.isStopped) return
+    const { log } = this.#context.environment
     if (problem !== this.#problem) {
-      if (problem === null) log.info('object-store-ready', { url: this.#options.stores.own?.url })
+      if (problem === null) log.info('object-store-ready', { url: this.#stores.own?.url })
       else
         log.warn(this.ownership?.refusal ? 'object-store-not-owned' : 'object-store-unusable', {
           reason: problem,
@@ -253,7 +250,7 @@ export class StoreProbe {
    */
   async #check(store: ObjectStore, ownership: PrefixOwnership): Promise<Inspection | null> {
     // The marker and the claims come first, so that nothing is written to a wrong store, or by a copy.
-    const isPinned = isStorePinned(this.#options.image())
+    const isPinned = isStorePinned(this.#context.image())
     if (isPinned) await this.#requireMarker(store)
     const inspection = await ownership.inspect().catch(async (error: unknown) => {
       // A directory store does not exist before its first write.
@@ -274,7 +271,7 @@ export class StoreProbe {
   }
 
   async #bindUnlessBound(store: ObjectStore): Promise<void> {
-    const { objectStoreId } = this.#options.image()
+    const { objectStoreId } = this.#context.image()
     if (objectStoreId !== null) {
       if (await this.#hasMarker(store, objectStoreId)) return
       // The store may have changed since the other brokers confirmed it.
@@ -286,7 +283,7 @@ export class StoreProbe {
 
   /** Checks this broker's permissions, and that the other brokers see the same store. It makes no request once both are confirmed. */
   async #checkAccess(store: ObjectStore): Promise<void> {
-    const { nodeId, image } = this.#options
+    const { nodeId, image } = this.#context
     const { brokers, clusterId } = image()
     for (const [id, epoch] of this.#confirmedPeers)
       if (brokers.get(id)?.brokerEpoch !== epoch) this.#confirmedPeers.delete(id)
@@ -294,7 +291,7 @@ export class StoreProbe {
       (peer) => peer.brokerId !== nodeId && isBrokerActive(peer) && !this.#confirmedPeers.has(peer.brokerId),
     )
     if (this.#hasPermissions && peers.length === 0) return
-    const { random } = this.#options.environment
+    const { random } = this.#context.environment
     this.#testObjects ??= new TestObjects(store, `${clusterId}/probes/broker-${nodeId}/`, random)
     const objects = this.#testObjects
     try {
@@ -313,7 +310,7 @@ export class StoreProbe {
   async #ask({ brokerId, brokerEpoch }: BrokerImage, key: string): Promise<string | null> {
     try {
       const timeout = { timeoutMs: REQUEST_TIMEOUT_MS }
-      const { body } = await this.#options.peers.toBroker(brokerId, probeObjectStore, { key }, timeout)
+      const { body } = await this.#context.peers.toBroker(brokerId, probeObjectStore, { key }, timeout)
       if (body.problem !== null) return `broker ${brokerId} does not see it. ${body.problem}`
       this.#confirmedPeers.set(brokerId, brokerEpoch)
       return null
@@ -324,8 +321,8 @@ export class StoreProbe {
   }
 
   async #bind(store: ObjectStore, previousStoreId: string | null): Promise<void> {
-    const { controllerChannel, whenApplied } = this.#options
-    this.#proposedStoreId ??= randomId(this.#options.environment.random)
+    const { controllerChannel, whenApplied } = this.#context
+    this.#proposedStoreId ??= randomId(this.#context.environment.random)
     const storeId = this.#proposedStoreId
     await store.put(this.#markerKey(storeId), new Uint8Array(0))
     const bound = await controllerChannel.request(
@@ -337,7 +334,7 @@ export class StoreProbe {
     // Another id has replaced the previous one, so not even a delayed request can bind this marker.
     if (bound.storeId !== storeId && bound.storeId !== previousStoreId)
       await store.delete(this.#markerKey(storeId)).catch(ignoreRefusal)
-    if (!this.#options.tasks.isStopped) await whenApplied(bound.metadataOffset, REQUEST_TIMEOUT_MS)
+    if (!this.#context.tasks.isStopped) await whenApplied(bound.metadataOffset, REQUEST_TIMEOUT_MS)
   }
 
   async #hasMarker(store: ObjectStore, storeId: string): Promise<boolean> {
@@ -348,7 +345,7 @@ export class StoreProbe {
   }
 
   async #requireMarker(store: ObjectStore): Promise<void> {
-    const { objectStoreId } = this.#options.image()
+    const { objectStoreId } = this.#context.image()
     if (objectStoreId === null) throw unavailableError(store.url, 'the metadata does not name it yet.')
     if (await this.#hasMarker(store, objectStoreId)) return
     throw unavailableError(
@@ -358,6 +355,105 @@ export class StoreProbe {
   }
 
   #markerKey(storeId: string): string {
-    return storeMarkerKey(this.#options.image().clusterId!, storeId)
+    return storeMarkerKey(this.#context.image().clusterId!, storeId)
+  }
+}
+
+const TEST_OBJECT_BYTES = 16
+/** If this number of test objects cannot be deleted, the broker reuses one instead of writing another. */
+const LEFTOVERS_MAX = 2
+
+/**
+ * The objects with which a broker tests its store. A bucket may forbid deletions, as those for backups often do. That is no reason not to
+ * use it, but its test objects must not pile up.
+ */
+class TestObjects {
+  readonly #store: ObjectStore
+  readonly #directory: string
+  readonly #random: Random
+  /** The keys that may exist. */
+  readonly #keys = new Set<string>()
+  #hasListed = false
+  #hasCheckedReads = false
+  #refusal: string | null = null
+
+  constructor(store: ObjectStore, directory: string, random: Random) {
+    this.#store = store
+    this.#directory = directory
+    this.#random = random
+  }
+
+  /** The store's response, if it refused the last deletion. */
+  get refusal(): string | null {
+    return this.#refusal
+  }
+
+  /**
+   * Deletes the earlier test objects, writes a new one, and resolves to its key. If too many could not be deleted, it resolves to the key
+   * of one of those instead.
+   */
+  async write(): Promise<string> {
+    // Ignore a failed first listing: a store in a local directory does not exist before its first write. Any other failure comes again
+    // below.
+    if (!this.#hasListed) await this.#list().catch(() => {})
+    await this.deleteAll()
+    if (this.#keys.size >= LEFTOVERS_MAX) await this.#list()
+    if (this.#keys.size >= LEFTOVERS_MAX) return await this.#reuse([...this.#keys][0]!)
+    const bytes = randomBytes(this.#random, TEST_OBJECT_BYTES)
+    const key = this.#directory + toBase64Url(bytes)
+    await this.#store.put(key, bytes)
+    this.#keys.add(key)
+    if (!this.#hasCheckedReads) await this.#checkReads(key, bytes)
+    return key
+  }
+
+  /** Rejects if the store fails, but not if it refuses. */
+  async deleteAll(): Promise<void> {
+    let refusal: string | null = null
+    for (const key of [...this.#keys]) {
+      try {
+        await this.#store.delete(key)
+        this.#keys.delete(key)
+      } catch (error) {
+        if (!isRefusal(error)) throw error
+        refusal = this.withoutNames(error.message)
+      }
+    }
+    this.#refusal = refusal
+  }
+
+  /** Removes the random names of test objects from a message, so that a lasting problem keeps its text and is logged once. */
+  withoutNames(text: string): string {
+    return text.replaceAll(new RegExp(`${this.#directory}[\\w-]+`, 'g'), 'a test object')
+  }
+
+  /** Also finds the objects that earlier runs of this broker left behind. */
+  async #list(): Promise<void> {
+    const keys: string[] = []
+    for await (const { key } of listObjects(this.#store, this.#directory)) keys.push(key)
+    this.#keys.clear()
+    for (const key of keys) this.#keys.add(key)
+    this.#hasListed = true
+  }
+
+  async #reuse(key: string): Promise<string> {
+    if ((await this.#store.head(key)) !== null) return key
+    throw this.#inconsistencyError('return what it lists')
+  }
+
+  async #checkReads(key: string, bytes: Uint8Array): Promise<void> {
+    const read = await this.#store.get(key, { position: 1, length: bytes.length - 2 })
+    if (read === null || !equalBytes(read, bytes.subarray(1, -1)))
+      throw this.#inconsistencyError('return what was just written')
+    await this.#list()
+    if (!this.#keys.has(key)) {
+      this.#keys.add(key)
+      throw this.#inconsistencyError('list what was just written')
+    }
+    this.#hasCheckedReads = true
+  }
+
+  #inconsistencyError(failure: string): Error {
+    return unavailableError(this.#store.url, `it does not ${failure}. Use a strongly consistent store.`)
   }
 }

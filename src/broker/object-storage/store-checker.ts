@@ -1,40 +1,148 @@
-// One pass of the background check that looks for missing or corrupt objects in all tiered partitions and backups, and records them in the
-// metadata. It goes partition by partition, because a partition and its backups share most of their objects, which are then checked once.
-// If one pass cannot read all records at the allowed rate, that reading is spread over several passes (`#rounds`).
-import { type ClusterImage, partitionOf } from '../../../core/metadata/cluster-image.ts'
-import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
-import { isReadInPass, readingRounds } from '../../../core/object-storage/schedules.ts'
-import { BackupCatalog } from '../../../io/object-storage/backups/backup-catalog.ts'
-import type { BackupContents } from '../../../io/object-storage/backups/backup-format.ts'
-import { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
-import { damageText, isDamage, RangeCheck } from '../../../io/object-storage/log/range-check.ts'
-import type { ObjectStore } from '../../../io/object-storage/store/object-store.ts'
-import { VltavaError } from '../../../model/errors.ts'
-import { type PartitionKey, partitionKey, type TopicPartition } from '../../../model/ids.ts'
+// The background check that looks for missing or corrupt objects in the store, at a limited rate. A pass is one check of all
+// objects. One broker is on duty for it, the active broker with the lowest id. The metadata says when a pass is due, so another broker can
+// take over at any point.
+
+import type { TaskRun } from '../../base/async/task-monitor.ts'
+import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
+import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
+import { type ClusterImage, isChoreBroker, partitionOf } from '../../core/metadata/cluster-image.ts'
+import { partitionDirectory } from '../../core/object-storage/object-names.ts'
+import { isReadInPass, msUntilCheck, readingRounds } from '../../core/object-storage/schedules.ts'
+import { UploadPacer } from '../../core/object-storage/tiering.ts'
+import { checkStore } from '../../formats/protocol/object-storage/damage-apis.ts'
+import { BackupCatalog } from '../../io/object-storage/backups/backup-catalog.ts'
+import type { BackupContents } from '../../io/object-storage/backups/backup-format.ts'
+import { PartitionObjects } from '../../io/object-storage/log/partition-objects.ts'
+import { damageText, isDamage, RangeCheck } from '../../io/object-storage/log/range-check.ts'
+import { type ObjectStore, withReadsThrough } from '../../io/object-storage/store/object-store.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { type PartitionKey, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import {
   AFFECTED_PARTITIONS_MAX,
   type BackupFindings,
   mergeFindings,
-} from '../../../model/object-storage/backup-damage.ts'
-import type { BackupState } from '../../../model/object-storage/backup-state.ts'
-import { DAMAGE_PROBLEM_MAX_CHARACTERS } from '../../../model/object-storage/log-damage.ts'
-import { overlaps, subtract } from '../../../model/object-storage/offset-ranges.ts'
-import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
-import type { DamageReport, StoreCheckPass } from '../../../model/object-storage/store-check.ts'
-import type { BackupContext } from '../backup/backup-context.ts'
+} from '../../model/object-storage/backup-damage.ts'
+import type { BackupState } from '../../model/object-storage/backup-state.ts'
+import { DAMAGE_PROBLEM_MAX_CHARACTERS } from '../../model/object-storage/log-damage.ts'
+import { overlaps, subtract } from '../../model/object-storage/offset-ranges.ts'
+import type { RemoteRange } from '../../model/object-storage/remote-log.ts'
+import type { DamageReport, StoreCheckPass } from '../../model/object-storage/store-check.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import { type AuthorizingRouter, perRequest } from '../../security/acl/native-policy.ts'
+import { readyStore, type StoreContext } from './common/store-context.ts'
+
+const PASS_BACKOFF: Backoff = { baseMs: 1_000, maxMs: 60_000 }
+const STEP_BACKOFF: Backoff = { baseMs: 100, maxMs: 2_000 }
+/** An object that the store keeps refusing, such as an archived one, must not hold up the others. */
+const STEP_ATTEMPTS = 4
+/** How soon the checker notices that the wall clock has jumped. */
+const POLL_MAX_MS = 3_600_000
+
+export class StoreChecker {
+  /** Totals since the broker started. */
+  readonly counters = { checkedObjects: 0, readBytes: 0 }
+  readonly #context: StoreContext
+  readonly #loop: TaskLoop
+  readonly #startedAtMs: number
+  readonly #requests = new UploadPacer()
+  readonly #bytes = new UploadPacer()
+  #inputs = ''
+
+  constructor(context: StoreContext) {
+    this.#context = context
+    this.#startedAtMs = context.environment.clock.monotonicMs()
+    this.#loop = context.tasks.whenWoken(
+      { name: 'object-check', onError: { retry: VltavaError, backoff: PASS_BACKOFF } },
+      (run) => this.#runIfDue(run),
+    )
+  }
+
+  /**
+   * Reschedules the check if the duty, the interval or an operator's request has changed. Call it after the image's settings are applied.
+   */
+  onImage(): void {
+    const { settings, image } = this.#context
+    const inputs = this.#isOnDuty
+      ? `${settings.remote.checkIntervalMs} ${image().storeCheck.requestedAt}`
+      : ''
+    if (inputs === this.#inputs) return
+    this.#inputs = inputs
+    this.#loop.runNow()
+  }
+
+  addHandlers(router: AuthorizingRouter): void {
+    const { probe, damage, freshImage } = this.#context
+    router.handle(checkStore, perRequest(ACTIONS.alterCluster), async ({ body }) => {
+      await probe.requireReady()
+      if (body.start) await damage.report({ type: 'check-requested' })
+      return { body: { check: (await freshImage()).storeCheck } }
+    })
+  }
+
+  get #isOnDuty(): boolean {
+    const { stores, tasks, image, nodeId } = this.#context
+    return stores.own !== null && !tasks.isStopped && isChoreBroker(image(), nodeId)
+  }
+
+  get #msUntilDue(): number {
+    const { environment, settings, image } = this.#context
+    const { clock } = environment
+    const now = { wallMs: clock.wallMs(), uptimeMs: clock.monotonicMs() - this.#startedAtMs }
+    return msUntilCheck(image().storeCheck, settings.remote.checkIntervalMs, now)
+  }
+
+  /** Runs a pass if one is due. Resolves to the delay before the next call. */
+  async #runIfDue(run: TaskRun): Promise<number> {
+    const context = this.#context
+    const waitMs = this.#isOnDuty ? this.#msUntilDue : NEVER
+    if (waitMs > 0) {
+      run.skip()
+      return waitMs === NEVER ? NEVER : Math.min(waitMs, POLL_MAX_MS)
+    }
+    const store = withReadsThrough(await readyStore(context), (request, sizeBytes) =>
+      this.retry(() => this.#pace(sizeBytes).then(request)),
+    )
+    const image = await context.freshImage()
+    // The broker may have been replaying old metadata.
+    if (this.#msUntilDue > 0) return 0
+    const { objectCount, damagedCount, problem } = await new CheckPass(context, this, store, image).run()
+    context.environment.log.info('remote-objects-checked', { objectCount, damagedCount, problem })
+    if (problem !== null) run.recordFailure(new VltavaError('REMOTE_STORAGE_UNAVAILABLE', problem))
+    return STEP_BACKOFF.baseMs
+  }
+
+  async #pace(sizeBytes: number): Promise<void> {
+    const { environment, settings, tasks } = this.#context
+    const nowMs = environment.clock.monotonicMs()
+    this.counters.readBytes += sizeBytes
+    const waitMs = Math.max(
+      this.#requests.reserve(1, settings.remote.checkRequestsPerSecond, nowMs),
+      this.#bytes.reserve(sizeBytes, settings.remote.checkBytesPerSecond, nowMs),
+    )
+    if (waitMs > 0) await tasks.sleep(waitMs)
+  }
+
+  /**
+   * Retries a step up to STEP_ATTEMPTS times. Failures during an outage of the whole store do not count, so that a long pass survives it.
+   */
+  async retry<T>(step: () => Promise<T>): Promise<T> {
+    const { tasks, probe } = this.#context
+    for (let failures = 0; ; ) {
+      if (!this.#isOnDuty) throw new VltavaError('ABORTED', 'This broker no longer checks the store.')
+      try {
+        return await step()
+      } catch (error) {
+        if (!(error instanceof VltavaError) || (!probe.hasFailed && ++failures === STEP_ATTEMPTS)) throw error
+      }
+      await tasks.sleep(
+        probe.hasFailed ? STEP_BACKOFF.maxMs : backoffDelayMs(STEP_BACKOFF, Math.max(1, failures)),
+      )
+    }
+  }
+}
 
 /** The ranges of backups that are in memory at once, about 30 MB. With more, the lists of partitions are read several times. */
 const RANGES_MAX = 100_000
-
-export interface CheckPassOptions {
-  /** The store, behind the rate limits of the check. */
-  readonly store: ObjectStore
-  /** Has every change that was committed before the pass. */
-  readonly image: ClusterImage
-  /** Repeats a step a few times. */
-  readonly retry: <T>(step: () => Promise<T>) => Promise<T>
-  readonly onChecked: () => void
-}
 
 /** The objects that one backup has of one partition. */
 interface BackedUpRange {
@@ -43,9 +151,18 @@ interface BackedUpRange {
   readonly range: RemoteRange
 }
 
-export class CheckPass {
-  readonly #context: BackupContext
-  readonly #options: CheckPassOptions
+/**
+ * One pass over the objects of all tiered partitions and backups. It records the damage that it finds in the
+ * metadata. It goes partition by partition, because a partition and its backups share most of their objects, which are then checked once.
+ * If one pass cannot read all records at the allowed rate, that reading is spread over several passes (`#rounds`).
+ */
+class CheckPass {
+  readonly #context: StoreContext
+  readonly #checker: StoreChecker
+  /** The store, behind the rate limits of the check. */
+  readonly #store: ObjectStore
+  /** Has every change that was committed before the pass. */
+  readonly #image: ClusterImage
   readonly #backups: readonly BackupState[]
   readonly #rounds: number
   readonly #findings = new Map<string, BackupFindings>()
@@ -53,13 +170,15 @@ export class CheckPass {
     -readonly [Field in Exclude<keyof StoreCheckPass, 'finishedAtMs'>]: StoreCheckPass[Field]
   }
 
-  constructor(context: BackupContext, options: CheckPassOptions) {
-    const { metadataOffset, backups, storeCheck } = options.image
+  constructor(context: StoreContext, checker: StoreChecker, store: ObjectStore, image: ClusterImage) {
+    const { metadataOffset, backups, storeCheck } = image
     const { checkIntervalMs: intervalMs, checkBytesPerSecond: bytesPerSecond } = context.settings.remote
     this.#context = context
-    this.#options = options
+    this.#checker = checker
+    this.#store = store
+    this.#image = image
     this.#backups = [...backups.values()].filter(({ status }) => status === 'complete')
-    this.#rounds = readingRounds(storedBytes(options.image), { intervalMs, bytesPerSecond })
+    this.#rounds = readingRounds(storedBytes(image), { intervalMs, bytesPerSecond })
     const sequence = (storeCheck.lastPass?.sequence ?? 0) + 1
     this.#totals = { metadataOffset, sequence, objectCount: 0, damagedCount: 0, problem: null }
   }
@@ -86,7 +205,7 @@ export class CheckPass {
   async #listPartitions(): Promise<TopicPartition[]> {
     const all = new Map<PartitionKey, TopicPartition>()
     const add = (target: TopicPartition): unknown => all.set(keyOf(target), target)
-    for (const { topicId, partitions } of this.#options.image.topics.values())
+    for (const { topicId, partitions } of this.#image.topics.values())
       for (const { partition, remoteLog } of partitions)
         if (remoteLog?.range.manifest) add({ topicId, partition })
     for (const backup of this.#backups)
@@ -109,7 +228,7 @@ export class CheckPass {
 
   /** null if the backup's own files are damaged, or could not be read. */
   async #contentsOf({ backupId, manifest }: BackupState): Promise<BackupContents | null> {
-    const catalog = new BackupCatalog(this.#options.store, this.#context.environment.cpu)
+    const catalog = new BackupCatalog(this.#store, this.#context.environment.cpu)
     try {
       await catalog.readManifest(manifest!)
       return await catalog.readContents(manifest!)
@@ -135,7 +254,7 @@ export class CheckPass {
     const remoteLog = partitionOf(image(), target)?.remoteLog
     if (remoteLog?.source === null) {
       const ranges = (await check.check(remoteLog.range))?.ranges ?? []
-      await this.#options.retry(() => reporter.confirm(target, ranges))
+      await this.#checker.retry(() => reporter.confirm(target, ranges))
       if (subtract(remoteLog.damage?.lost ?? [], ranges).length > 0)
         await this.#report({ type: 'log-retry', ...target })
     }
@@ -148,8 +267,8 @@ export class CheckPass {
   }
 
   #rangeCheckOf({ topicId, partition }: TopicPartition): RangeCheck {
-    const { store, image, onChecked } = this.#options
-    const directory = partitionDirectory(image.clusterId!, topicId, partition)
+    const store = this.#store
+    const directory = partitionDirectory(this.#image.clusterId!, topicId, partition)
     // Objects in the ranges of a backup's recorded damage are always read in full, because only that shows whether they are intact again.
     const suspect = this.#backups
       .flatMap(({ damage }) => damage?.partitions ?? [])
@@ -163,7 +282,7 @@ export class CheckPass {
         onChecked: (isDamaged) => {
           this.#totals.objectCount++
           if (isDamaged) this.#totals.damagedCount++
-          onChecked()
+          this.#checker.counters.checkedObjects++
         },
         onUnchecked: (error) => this.#noteUnchecked(error),
       },
@@ -179,7 +298,7 @@ export class CheckPass {
     const findings = mergeFindings(before, found)
     this.#findings.set(backupId, findings)
     if (before?.hasMore) return
-    await this.#options.retry(() => this.#context.damage.requireOwnStore())
+    await this.#checker.retry(() => this.#context.damage.requireOwnStore())
     await this.#report({ type: 'backup-checked', backupId, findings, wholeSince: null })
   }
 
@@ -210,7 +329,7 @@ export class CheckPass {
   }
 
   #report(report: DamageReport): Promise<void> {
-    return this.#options.retry(() => this.#context.damage.report(report))
+    return this.#checker.retry(() => this.#context.damage.report(report))
   }
 }
 

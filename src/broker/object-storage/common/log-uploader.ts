@@ -8,7 +8,6 @@ import {
   type WrittenObject,
   writeObject,
 } from '../../../io/object-storage/log/object-writer.ts'
-import type { ReadBuffers } from '../../../io/storage/segment/read-buffers.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { UPLOAD_READ_BYTES } from '../../../model/object-storage/upload-limits.ts'
@@ -19,7 +18,7 @@ import type { Replica } from '../../partition/replica-read.ts'
  * The offsets to upload. `read` and `abortedIn` can supply the batches and their aborted transactions in place of the log. Without them, an
  * upload must end at or below the last stable offset.
  */
-export interface Upload
+interface Upload
   extends Pick<WriteContext, 'objects' | 'tag'>,
     Partial<Omit<ObjectSource, 'throttle' | 'release'>> {
   readonly baseOffset: Offset
@@ -33,13 +32,11 @@ export interface Upload
 const PIECE = { maxBytes: UPLOAD_READ_BYTES, atLeastOneBatch: true, waitsForStore: true } as const
 
 export class LogUploader {
-  readonly #options: FeatureContext
-  readonly #buffers: ReadBuffers
+  readonly #context: FeatureContext
   readonly #pacer = new UploadPacer()
 
-  constructor(options: FeatureContext, buffers: ReadBuffers) {
-    this.#buffers = buffers
-    this.#options = options
+  constructor(context: FeatureContext) {
+    this.#context = context
   }
 
   /**
@@ -47,7 +44,7 @@ export class LogUploader {
    * @throws VltavaError NOT_LEADER_OR_FOLLOWER once the role has ended, and the errors of `writeObject` and `Replica.read`
    */
   upload(replica: Replica, upload: Upload): Promise<WrittenObject> {
-    const { environment, settings } = this.#options
+    const { environment, settings, directory } = this.#context
     const { objects, tag } = upload
     const pace = this.#paceOfOneObject()
     return writeObject(
@@ -56,10 +53,10 @@ export class LogUploader {
         maxBytes: settings.remote.objectBytes,
         ...logSource(replica, { collectsAborted: upload.abortedIn === undefined }),
         ...upload,
-        release: upload.isBorrowed ? () => {} : (batches) => this.#buffers.recycle(batches),
+        release: upload.isBorrowed ? () => {} : (batches) => directory.readBuffers.recycle(batches),
         throttle: async (bytes, pass) => {
           await pace(bytes, pass)
-          if (replica.hasEnded || this.#options.tasks.isStopped)
+          if (replica.hasEnded || this.#context.tasks.isStopped)
             throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
           upload.checkCancelled?.()
         },
@@ -69,10 +66,10 @@ export class LogUploader {
 
   /** Counts bytes against the rate limit. Later calls make up for a wait that `waitMaxMs` cut short. */
   async throttle(bytes: number, waitMaxMs = Number.POSITIVE_INFINITY): Promise<void> {
-    const { environment, settings } = this.#options
+    const { environment, settings } = this.#context
     const nowMs = environment.clock.monotonicMs()
     const waitMs = this.#pacer.reserve(bytes, settings.remote.copyMaxBytesPerSecond, nowMs)
-    if (waitMs > 0) await this.#options.tasks.sleep(Math.min(waitMs, waitMaxMs))
+    if (waitMs > 0) await this.#context.tasks.sleep(Math.min(waitMs, waitMaxMs))
   }
 
   /**
@@ -86,7 +83,7 @@ export class LogUploader {
       // The shares add up to 1: each pass counts a third, and sending also takes the third of a checksum pass that did not run.
       const share = pass === 'send' && !hasChecksumPass ? 2 / 3 : 1 / 3
       // Limit the waits after the scan, because a store ends a request that makes no progress.
-      const waitMaxMs = pass === 'scan' ? undefined : this.#options.settings.remote.access.timeoutMs / 4
+      const waitMaxMs = pass === 'scan' ? undefined : this.#context.settings.remote.access.timeoutMs / 4
       return this.throttle(bytes * share, waitMaxMs)
     }
   }

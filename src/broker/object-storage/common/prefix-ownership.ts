@@ -7,22 +7,50 @@
 //
 // The store probe drives it: `inspect` before it writes anything, `establish` before it reports the store as ready, and then `renew`.
 
-import { hasKnownBackup, isBrokerActive } from '../../../core/metadata/cluster-image.ts'
-import { isStorePinned, ownershipOf } from '../../../core/metadata/object-storage/decide-store-ownership.ts'
-import { type ClaimPlan, matchSites, planClaim, type SiteMatch } from '../../../core/object-storage/claims.ts'
+import { randomId } from '../../../base/random.ts'
+import { hasKnownBackup, isBrokerActive, ordinaryBrokers } from '../../../core/metadata/cluster-image.ts'
+import {
+  type ClaimConfirmation,
+  type ClaimProposal,
+  isStorePinned,
+  ownershipOf,
+} from '../../../core/metadata/object-storage/decide-store-ownership.ts'
+import {
+  type Claim,
+  type ClaimPlan,
+  claimName,
+  claimsDirectory,
+  matchSites,
+  parseClaimName,
+  planClaim,
+  rivalClaims,
+  type SiteMatch,
+} from '../../../core/object-storage/claims.ts'
+import {
+  claimObjectStore,
+  describeBrokerSite,
+} from '../../../formats/protocol/object-storage/store-ownership.ts'
 import {
   BackupCatalog,
   DELETION_MARK_NAME,
   isPublished,
 } from '../../../io/object-storage/backups/backup-catalog.ts'
-import { type ObjectStore, unavailableError } from '../../../io/object-storage/store/object-store.ts'
+import {
+  listObjects,
+  type ObjectStore,
+  unavailableError,
+} from '../../../io/object-storage/store/object-store.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
-import { type BrokerSite, highestGeneration } from '../../../model/object-storage/store-ownership.ts'
+import {
+  type BrokerSite,
+  type ClaimKind,
+  highestGeneration,
+  type StoreOwnership,
+} from '../../../model/object-storage/store-ownership.ts'
 import type { NodeFinding } from '../../../model/problems.ts'
+import type { FeatureContext } from '../../feature/broker-feature.ts'
 import type { StoreGate } from '../reads/object-stores.ts'
-import type { PeerSites } from './broker-site.ts'
-import { ClaimChain, type ClaimContext, type ClaimListing, type ClaimRequest } from './claim-chain.ts'
 
 /** How old the last listing of claims may be at a write or deletion. Both are far below the default `remote.storage.claim.wait.ms`. */
 const LISTING_MAX_AGE_MS = { put: 60_000, delete: 5_000 } as const
@@ -49,19 +77,9 @@ const NOT_OWNER_ADVICE =
   'If this is the real cluster, stop the other one and run `vltava store take-over`, which first shows what that means.'
 
 /** Why the cluster may not change the store, and what to do about it. */
-export type Refusal = Pick<NodeFinding, 'message' | 'advice' | 'command'>
+type Refusal = Pick<NodeFinding, 'message' | 'advice' | 'command'>
 
 type AllowedPlan = Extract<ClaimPlan, { readonly refusal: null }>
-
-export interface PrefixOwnershipOptions extends ClaimContext {
-  readonly settings: { readonly remote: { readonly claimWaitMs: number } }
-  /** The store without the gate, since this class is the gate. */
-  readonly store: ObjectStore
-  readonly site: () => Promise<BrokerSite>
-  readonly peerSites: () => Promise<PeerSites>
-  /** Called when the gate has seen a rival. */
-  readonly onRival: () => void
-}
 
 export interface Inspection {
   readonly listing: ClaimListing
@@ -69,7 +87,10 @@ export interface Inspection {
 }
 
 export class PrefixOwnership implements StoreGate {
-  readonly #options: PrefixOwnershipOptions
+  readonly #context: FeatureContext
+  readonly #store: ObjectStore
+  readonly #site: () => Promise<BrokerSite>
+  readonly #onRival: () => void
   readonly #chain: ClaimChain
   #refusal: Refusal | null = null
   /** The last listing without a rival, since this process first became the owner; null while it is not. */
@@ -84,9 +105,21 @@ export class PrefixOwnership implements StoreGate {
   /** The wait of deletions: the generation since which they wait, and when this broker began to count the time. */
   #wait: { readonly since: number; readonly startedAtMs: number } | null = null
 
-  constructor(options: PrefixOwnershipOptions) {
-    this.#options = options
-    this.#chain = new ClaimChain(options, options.store)
+  /**
+   * @param store the store without the gate, since this class is the gate
+   * @param onRival called when the gate has seen a rival
+   */
+  constructor(
+    context: FeatureContext,
+    store: ObjectStore,
+    site: () => Promise<BrokerSite>,
+    onRival: () => void,
+  ) {
+    this.#context = context
+    this.#store = store
+    this.#site = site
+    this.#onRival = onRival
+    this.#chain = new ClaimChain(context, store)
   }
 
   /** null if the cluster is the owner, or if no check has ended yet. */
@@ -104,7 +137,7 @@ export class PrefixOwnership implements StoreGate {
 
   /** The time until deletions may begin; null if they do not wait. */
   get waitLeftMs(): number | null {
-    const { image, settings } = this.#options
+    const { image, settings } = this.#context
     const { waitingSince } = ownershipOf(image())
     if (waitingSince === null) return null
     const waitedMs = this.#wait?.since === waitingSince ? this.#nowMs - this.#wait.startedAtMs : 0
@@ -167,11 +200,11 @@ export class PrefixOwnership implements StoreGate {
     const pauseMs = RENEWAL_PAUSE_MS * (listing.claims.length - 1) ** 2
     const isDue =
       // Every broker records its site, so that the cluster's ownership does not depend on one of them.
-      !sites.some(({ brokerId }) => brokerId === this.#options.nodeId) ||
+      !sites.some(({ brokerId }) => brokerId === this.#context.nodeId) ||
       (waitingSince !== null && plan.kind === 'firm') ||
       (generation <= this.#changedAtGeneration && this.#nowMs >= this.#claimedAtMs + pauseMs)
     const after = isDue ? await this.#claim(inspection) : listing
-    if (after.rivals.length > 0) this.#options.onRival()
+    if (after.rivals.length > 0) this.#onRival()
     else if (after.atMs <= this.#claimedAtMs) await this.#chain.deleteOldClaims(after).catch(ignoreStoreError)
   }
 
@@ -180,10 +213,10 @@ export class PrefixOwnership implements StoreGate {
    * @throws VltavaError REMOTE_STORAGE_UNAVAILABLE if another cluster claims at the same moment
    */
   async takeOver(unknownObjects: 'keep' | 'delete'): Promise<void> {
-    const { site, image, environment } = this.#options
-    const request: ClaimRequest = { kind: 'takeover', site: await site(), unknownObjects }
+    const { image, environment } = this.#context
+    const request: ClaimRequest = { kind: 'takeover', site: await this.#site(), unknownObjects }
     // A chain of its own, because the probe may be making a claim too.
-    const chain = new ClaimChain(this.#options, this.#options.store)
+    const chain = new ClaimChain(this.#context, this.#store)
     const after = await chain.claim(await chain.list(), request)
     // `keepId` is set in the metadata while unknown objects are spared. If it contradicts the request, this claim has not taken effect.
     if (after.rivals.length > 0 || (ownershipOf(image()).keepId === null) !== (unknownObjects === 'delete'))
@@ -218,13 +251,13 @@ export class PrefixOwnership implements StoreGate {
   }
 
   onChanged(key: string): void {
-    if (this.#isOwnKey(key)) this.#changedAtGeneration = highestGeneration(ownershipOf(this.#options.image()))
+    if (this.#isOwnKey(key)) this.#changedAtGeneration = highestGeneration(ownershipOf(this.#context.image()))
   }
 
   /** Whether local records may be deleted because the store has them. Another owner could delete their objects. */
   async mayDelete(): Promise<boolean> {
     if (this.waitLeftMs !== null) return false
-    const admitted = this.admit('delete', `${this.#options.image().clusterId}/`).then(() => true)
+    const admitted = this.admit('delete', `${this.#context.image().clusterId}/`).then(() => true)
     return (await admitted.catch(ignoreStoreError)) ?? false
   }
 
@@ -237,7 +270,7 @@ export class PrefixOwnership implements StoreGate {
       if (this.isOwner) this.#verified = listing
       return
     }
-    this.#options.onRival()
+    this.#onRival()
     throw this.#error("this cluster's claim is no longer the latest. Another cluster may have taken over.")
   }
 
@@ -246,12 +279,12 @@ export class PrefixOwnership implements StoreGate {
    * elsewhere or after a reboot. `replaced`: another directory at the same location. `copy`: neither is the same. The best match counts.
    */
   async #match({ ownership, claims }: ClaimListing): Promise<SiteMatch> {
-    const { nodeId, site, peerSites, image } = this.#options
+    const { nodeId, image } = this.#context
     const isUnused = claims.length === 0 && !isStorePinned(image())
     if (this.isOwner || ownership.generation === 0 || isUnused) return 'restarted'
-    const own = new Map([[nodeId, await site()]])
+    const own = new Map([[nodeId, await this.#site()]])
     if (matchSites(ownership, own) === 'restarted') return 'restarted'
-    const { sites, silent } = await peerSites()
+    const { sites, silent } = await readPeerSites(this.#context)
     const match = matchSites(ownership, new Map([...sites, ...own]))
     // Both of these results have lasting effects, so they need the response of every active broker.
     if ((match === 'copy' || match === 'replaced') && silent.length > 0)
@@ -261,7 +294,7 @@ export class PrefixOwnership implements StoreGate {
 
   /** The brokers that are down, and whose sites could show that this cluster is no copy. */
   #absentClaimants({ ownership }: ClaimListing): NodeId[] {
-    const { brokers } = this.#options.image()
+    const { brokers } = this.#context.image()
     return ownership.sites
       .map(({ brokerId }) => brokerId)
       .filter((brokerId) => brokers.has(brokerId) && !isBrokerActive(brokers.get(brokerId)))
@@ -269,9 +302,9 @@ export class PrefixOwnership implements StoreGate {
   }
 
   async #hasUnknownBackup(): Promise<boolean> {
-    const { store, environment, image, freshImage } = this.#options
+    const { environment, image, freshImage } = this.#context
     if (image().objectStoreId === null) return false
-    const files = await new BackupCatalog(store, environment.cpu).files(image().clusterId!)
+    const files = await new BackupCatalog(this.#store, environment.cpu).files(image().clusterId!)
     const published = [...files].filter(([, names]) => isPublished(names))
     if (published.every(([backupId]) => hasKnownBackup(image(), backupId))) return false
     const fresh = await freshImage()
@@ -279,15 +312,15 @@ export class PrefixOwnership implements StoreGate {
   }
 
   async #needsClaim({ claims, rivals, ownership, isClaimMissing }: ClaimListing): Promise<boolean> {
-    const { nodeId, site } = this.#options
+    const { nodeId } = this.#context
     if (rivals.length > 0 || isClaimMissing) return true
     if (this.isOwner) return false
-    const isInPlace = matchSites(ownership, new Map([[nodeId, await site()]])) === 'restarted'
+    const isInPlace = matchSites(ownership, new Map([[nodeId, await this.#site()]])) === 'restarted'
     return !isInPlace || claims.length <= RESTART_CLAIMS_MAX
   }
 
   async #claim({ listing, plan }: Inspection): Promise<ClaimListing> {
-    const site = await this.#options.site()
+    const site = await this.#site()
     const unknownObjects = plan.keepsUnknown ? 'keep' : 'unchanged'
     const after = await this.#chain.claim(listing, { kind: plan.kind, site, unknownObjects })
     this.#claimedAtMs = this.#nowMs
@@ -295,7 +328,7 @@ export class PrefixOwnership implements StoreGate {
   }
 
   #accept(listing: ClaimListing): void {
-    const { environment, settings } = this.#options
+    const { environment, settings } = this.#context
     const { waitingSince: since } = listing.ownership
     if (since !== null && (this.#wait?.since !== since || !this.isOwner)) {
       this.#wait = { since, startedAtMs: this.#nowMs }
@@ -325,23 +358,203 @@ export class PrefixOwnership implements StoreGate {
   }
 
   get #prefix(): string {
-    return `${this.#options.store.url}/${this.#options.image().clusterId}`
+    return `${this.#store.url}/${this.#context.image().clusterId}`
   }
 
   #isOwnKey(key: string): boolean {
-    return key.startsWith(`${this.#options.image().clusterId}/`)
+    return key.startsWith(`${this.#context.image().clusterId}/`)
   }
 
   #error(problem: string): VltavaError {
-    return unavailableError(this.#options.store.url, problem)
+    return unavailableError(this.#store.url, problem)
   }
 
   get #nowMs(): number {
-    return this.#options.environment.clock.monotonicMs()
+    return this.#context.environment.clock.monotonicMs()
   }
 }
 
 /** The error can be ignored here, because the store probe reports a store that fails, or that refuses deletions. */
 function ignoreStoreError(error: unknown): undefined {
   if (!(error instanceof VltavaError)) throw error
+}
+
+const REQUEST_TIMEOUT_MS = 20_000
+const TOKEN_BYTES = 12
+/** The content of a claim's object. It is not empty, because some stores take an empty object for a directory. */
+const PLACEHOLDER = Uint8Array.of(0x0a)
+
+interface ClaimListing {
+  /** Oldest first. */
+  readonly claims: readonly Claim[]
+  readonly rivals: readonly Claim[]
+  /** The metadata by which the rivals were found. */
+  readonly ownership: StoreOwnership
+  /** Whether the store lacks the cluster's last claim, and has no later one. */
+  readonly isClaimMissing: boolean
+  /** The monotonic time before the request. */
+  readonly atMs: number
+}
+
+interface ClaimRequest extends Pick<ClaimConfirmation, 'site' | 'unknownObjects'> {
+  readonly kind: ClaimKind
+}
+
+/**
+ * Reads and extends the chain of claims. The name of a claim has its generation and a random token, which the metadata records too. A claim
+ * takes four steps, whose order matters:
+ *
+ * 1. Commit its token, so that the object is recognized after a crash or a late write.
+ * 2. Write its object.
+ * 3. List the claims. Of two clusters that get here at once, at least one sees the other.
+ * 4. Commit that there was no rival.
+ *
+ * A claim is firm or tentative. A tentative claim allows no deletions in the store, so that another cluster has time to object, and a firm
+ * claim follows it. In the metadata, `waitingSince` is set during that wait, and `pending` lists the claims between steps 1 and 4.
+ */
+class ClaimChain {
+  readonly #context: FeatureContext
+  readonly #store: ObjectStore
+  /**
+   * The claim in progress. It is kept after a failure, so that a retry does not add another claim. It is never stored, because a copy of
+   * this broker must not finish it too.
+   */
+  #unfinished: ClaimProposal | null = null
+
+  constructor(context: FeatureContext, store: ObjectStore) {
+    this.#context = context
+    this.#store = store
+  }
+
+  /**
+   * Lists the claims in the store, and finds the rivals among them. Needs the controller only if a claim is unknown to this broker's
+   * metadata.
+   */
+  async list(): Promise<ClaimListing> {
+    const { image, freshImage, environment } = this.#context
+    const atMs = environment.clock.monotonicMs()
+    const { generation } = ownershipOf(image())
+    const directory = this.#directory
+    const claims: Claim[] = []
+    for await (const { key } of listObjects(this.#store, directory)) {
+      const claim = parseClaimName(key.slice(directory.length))
+      if (claim !== null) claims.push(claim)
+    }
+    claims.sort((a, b) => a.generation - b.generation)
+    let ownership = ownershipOf(image())
+    if (rivalClaims(claims, ownership).length > 0) ownership = ownershipOf(await freshImage())
+    const isClaimMissing = (claims.at(-1)?.generation ?? 0) < generation
+    return { claims, rivals: rivalClaims(claims, ownership), ownership, isClaimMissing, atMs }
+  }
+
+  /**
+   * Writes a claim whose generation is higher than `above`, the highest generation in the store when the claim was proposed. Resolves to
+   * the listing after the write, which has rivals only if the claim has failed. A rival up to `above` is outbid, and does not count.
+   * @throws VltavaError if the store or the controller fails
+   */
+  async claim(before: ClaimListing, { kind, ...request }: ClaimRequest): Promise<ClaimListing> {
+    const proposal = this.#proposalFor(before, kind)
+    const { token, above } = proposal
+    const proposed = (await this.#commit(proposal)).pending.find((each) => each.token === token)
+    if (proposed === undefined) throw overtakenError()
+    const { generation } = proposed
+    const name = claimName({ generation, token, isFirm: proposed.kind !== 'tentative' })
+    if (!before.claims.some((each) => claimName(each) === name))
+      await this.#store.put(this.#directory + name, PLACEHOLDER)
+    const after = await this.list()
+    const rivals = after.rivals.filter((rival) => rival.generation > above)
+    if (rivals.length > 0) return { ...after, rivals }
+    const { nodeId: brokerId } = this.#context
+    const ownership = await this.#commit({ type: 'confirm', token, generation, brokerId, ...request })
+    this.#unfinished = null
+    if (ownership.generation < generation) throw overtakenError()
+    return { ...after, rivals, ownership, isClaimMissing: false }
+  }
+
+  /**
+   * Deletes the claims before the last firm one, unless deletions wait. It deletes the oldest first, because a bucket's retention period
+   * ends in that order.
+   */
+  async deleteOldClaims({ claims }: ClaimListing): Promise<void> {
+    const { generation, waitingSince } = ownershipOf(this.#context.image())
+    if (waitingSince !== null) return
+    for (const claim of claims)
+      if (claim.generation < generation) await this.#store.delete(this.#directory + claimName(claim))
+  }
+
+  /** Resumes the unfinished claim if it has the same kind, is still pending, and no rival is above it. Otherwise begins a new one. */
+  #proposalFor({ claims, rivals, ownership }: ClaimListing, kind: ClaimKind): ClaimProposal {
+    const unfinished = this.#unfinished
+    const { waitingSince, pending } = ownership
+    if (
+      unfinished?.kind === kind &&
+      pending.some(({ token }) => token === unfinished.token) &&
+      rivals.every(({ generation }) => generation <= unfinished.above)
+    )
+      return unfinished
+    const above = claims.at(-1)?.generation ?? 0
+    this.#unfinished = {
+      type: 'propose',
+      token: randomId(this.#context.environment.random, TOKEN_BYTES),
+      kind,
+      above,
+      waitingSince,
+    }
+    return this.#unfinished
+  }
+
+  async #commit(change: ClaimProposal | ClaimConfirmation): Promise<StoreOwnership> {
+    const { controllerChannel, whenApplied, image, nodeId } = this.#context
+    const timeoutMs = REQUEST_TIMEOUT_MS
+    const { metadataOffset } = await controllerChannel.request(claimObjectStore, { change }, { timeoutMs })
+    if (image().metadataOffset < metadataOffset) await whenApplied(metadataOffset, timeoutMs)
+    if (image().metadataOffset >= metadataOffset) return ownershipOf(image())
+    throw new VltavaError('REQUEST_TIMED_OUT', `Broker ${nodeId} has not applied the latest metadata yet.`)
+  }
+
+  get #directory(): string {
+    return claimsDirectory(this.#context.image().clusterId!)
+  }
+}
+
+function overtakenError(): VltavaError {
+  return new VltavaError('REQUEST_TIMED_OUT', 'Another broker claimed the object store at the same time.')
+}
+
+const PEER_TIMEOUT = { timeoutMs: 5_000 } as const
+
+/**
+ * A broker's site identifies the data directory, the host and address, and the boot of the machine. It helps to tell a cluster from one
+ * that was started from copies of its disks.
+ */
+export async function readBrokerSite({
+  environment,
+  directory: { path },
+  identity,
+}: FeatureContext): Promise<BrokerSite> {
+  const { fileSystem, process, cpu } = environment
+  const directory = (await fileSystem?.identify?.(path)) ?? { inode: '', createdAt: '' }
+  const location = cpu.crc32c(
+    new TextEncoder().encode(JSON.stringify([process.hostName, path, identity.url])),
+  )
+  return { ...directory, location: location.toString(16), bootId: process.identity.bootId }
+}
+
+/** The sites of the other active brokers. Those that do not respond are left out. */
+export async function readPeerSites({
+  nodeId,
+  image,
+  peers,
+}: FeatureContext): Promise<{ sites: ReadonlyMap<NodeId, BrokerSite>; silent: readonly NodeId[] }> {
+  const others = ordinaryBrokers(image()).filter((peer) => peer.brokerId !== nodeId && isBrokerActive(peer))
+  const sites = new Map<NodeId, BrokerSite>()
+  const requests = others.map(async ({ brokerId }) => {
+    try {
+      sites.set(brokerId, (await peers.toBroker(brokerId, describeBrokerSite, {}, PEER_TIMEOUT)).body.site)
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+    }
+  })
+  await Promise.all(requests)
+  return { sites, silent: others.map(({ brokerId }) => brokerId).filter((id) => !sites.has(id)) }
 }

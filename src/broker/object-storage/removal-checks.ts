@@ -2,45 +2,42 @@
 // broker's part in that: it verifies a log that stays, or looks for last copies in a log that goes. Damage that either finds is recorded as
 // usual, which starts its repair while all replicas are still there.
 
-import { partitionOf } from '../../../core/metadata/cluster-image.ts'
-import type { RequestOf } from '../../../formats/protocol/api.ts'
+import { partitionOf } from '../../core/metadata/cluster-image.ts'
+import type { RequestOf } from '../../formats/protocol/api.ts'
 import {
   CONCURRENT_REMOVAL_CHECKS_MAX,
   findLastCopies,
   type KeptLog,
   verifyReplica,
-} from '../../../formats/protocol/replica-removal.ts'
-import { storageError } from '../../../io/storage/files/file-system.ts'
-import type { PartitionLog } from '../../../io/storage/partition-log/partition-log.ts'
-import { VltavaError } from '../../../model/errors.ts'
-import { partitionKey } from '../../../model/ids.ts'
-import { untrustedRanges } from '../../../model/object-storage/log-damage.ts'
+} from '../../formats/protocol/replica-removal.ts'
+import { storageError } from '../../io/storage/files/file-system.ts'
+import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { partitionKey } from '../../model/ids.ts'
+import { untrustedRanges } from '../../model/object-storage/log-damage.ts'
 import {
   intersection,
   type OffsetRange,
   subtract,
   unionOf,
-} from '../../../model/object-storage/offset-ranges.ts'
-import type { AuthorizingRouter } from '../../../security/acl/native-policy.ts'
-import type { FeatureContext } from '../../feature/broker-feature.ts'
-import { PolledCalls } from '../../feature/polled-calls.ts'
-import type { LocalCopyGuard } from './local-copy-guard.ts'
+} from '../../model/object-storage/offset-ranges.ts'
+import type { AuthorizingRouter } from '../../security/acl/native-policy.ts'
+import { PolledCalls } from '../feature/polled-calls.ts'
+import type { StoreContext } from './common/store-context.ts'
 
 /** Leaves room for the checks of a former controller. */
 const CALLS_MAX = 2 * CONCURRENT_REMOVAL_CHECKS_MAX
 
 export class RemovalChecks {
-  readonly #context: FeatureContext
-  readonly #copyGuard: LocalCopyGuard
+  readonly #context: StoreContext
   /**
    * Each log's `corruptRangeChangeCount` after its last verification. A removal that waits for a repair asks again and again, and the log
    * is not read again until its corrupt ranges change.
    */
   readonly #verifiedAt = new WeakMap<PartitionLog, number>()
 
-  constructor(context: FeatureContext, copyGuard: LocalCopyGuard) {
+  constructor(context: StoreContext) {
     this.#context = context
-    this.#copyGuard = copyGuard
   }
 
   addHandlers(router: AuthorizingRouter): void {
@@ -86,7 +83,7 @@ export class RemovalChecks {
     partition,
     kept,
   }: RequestOf<typeof findLastCopies>): Promise<OffsetRange[]> {
-    const { registry, image } = this.#context
+    const { registry, image, copyGuard } = this.#context
     const log = registry.find(partitionKey(topicId, partition))?.log
     // A log that is not open may have anything, so all offsets that are damaged elsewhere count as last copies.
     if (log === undefined)
@@ -95,7 +92,7 @@ export class RemovalChecks {
         ...untrustedRanges(partitionOf(image(), { topicId, partition })?.remoteLog?.damage),
       ])
     // Below its local start, the log that stays relies on the object store. `inStore` is the offsets there whose objects are damaged.
-    const inStore = await this.#copyGuard.damagedBelow(log, Math.min(kept.localStartOffset, log.logEndOffset))
+    const inStore = await copyGuard.damagedBelow(log, Math.min(kept.localStartOffset, log.logEndOffset))
     const local = { startOffset: log.firstReadableOffset, endOffset: log.logEndOffset }
     // The repair of the other replica reads these offsets here, and so finds out if they are corrupt too.
     return unionOf(
