@@ -202,7 +202,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ],
   ['http', ['common', 'reads', 'streams', '.']],
   ['formats/kafka-wire', ['codec', 'apis']],
-  ['kafka', ['serving', 'data', 'admin', 'groups', 'share', 'transactions', 'policies', 'listener']],
+  ['kafka', ['serving', 'data', 'admin', 'groups', 'share', 'transactions', 'listener']],
   ['server', ['listeners', 'metrics', 'problems', 'security', '.', 'recovery', 'gateway']],
   ['testing', ['network', 'process', 'recording', 'time', 'cluster', 'simulation', 'scenario', '.']],
   [

@@ -2,8 +2,7 @@
 // controller. These APIs also work while the authorizer is off, so that ACLs can be set up before it is enabled.
 
 import { groupBy } from '../../base/group-by.ts'
-import type { BrokerNode } from '../../broker/broker-node.ts'
-import type { createAclsApi, deleteAclsApi, describeAclsApi } from '../../formats/kafka-wire/apis/acls.ts'
+import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../formats/kafka-wire/apis/acls.ts'
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { createAcls, deleteAcls } from '../../formats/protocol/security/access-admin.ts'
 import { type AclQuery, aclMatcher } from '../../model/acl-filter.ts'
@@ -23,13 +22,11 @@ import {
   PRINCIPAL_MAX_CHARACTERS,
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../model/limits.ts'
-import {
-  describeSecurityMetadata,
-  type EntryResult,
-  SUCCESS,
-  TOO_MANY_ENTRIES,
-  toEntryResult,
-} from './entries.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
+import type { EntryResult } from '../serving/kafka-errors.ts'
+import { entryErrors, type Policy, perRequest } from '../serving/policy.ts'
+import { describeSecurityMetadata, SUCCESS, TOO_MANY_ENTRIES, toEntryResult } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
 type AclFilter = RequestOf<typeof describeAclsApi>
@@ -40,10 +37,16 @@ const ANY_ENUM_CODE = 1
 const FIRST_SPECIFIC_ENUM_CODE = 2
 const FILTER_PATTERN_TYPES = ['match', ...ACL_PATTERNS] as const
 
-export function handleDescribeAcls(
-  broker: BrokerNode,
-  filter: AclFilter,
-): ResponseOf<typeof describeAclsApi> {
+export function addAclHandlers(router: KafkaRouter): void {
+  router.handle(describeAclsApi, perRequest(ACTIONS.describeCluster), handleDescribeAcls)
+  router.handle(createAclsApi, createAclsPolicy, handleCreateAcls)
+  router.handle(deleteAclsApi, deleteAclsPolicy, handleDeleteAcls)
+}
+
+function handleDescribeAcls({
+  broker,
+  request: filter,
+}: KafkaCall<typeof describeAclsApi>): ResponseOf<typeof describeAclsApi> {
   return describeSecurityMetadata(broker, ({ acls }) => {
     const query = toAclQuery(filter)
     const found = query === null ? [] : [...acls.values()].filter(aclMatcher(query))
@@ -57,10 +60,17 @@ export function handleDescribeAcls(
   })
 }
 
-export async function handleCreateAcls(
-  broker: BrokerNode,
-  { creations }: RequestOf<typeof createAclsApi>,
-): Promise<ResponseOf<typeof createAclsApi>> {
+const createAclsPolicy: Policy<typeof createAclsApi> = perRequest(
+  ACTIONS.alterCluster,
+  (error, { creations }) => ({
+    results: entryErrors(creations, error),
+  }),
+)
+
+async function handleCreateAcls({
+  broker,
+  request: { creations },
+}: KafkaCall<typeof createAclsApi>): Promise<ResponseOf<typeof createAclsApi>> {
   const forward = controllerForwarder(broker)
   const results = await processInBatches(creations, toAcl, async (acls) => {
     await forward(createAcls, { acls })
@@ -69,10 +79,17 @@ export async function handleCreateAcls(
   return { results }
 }
 
-export async function handleDeleteAcls(
-  broker: BrokerNode,
-  request: RequestOf<typeof deleteAclsApi>,
-): Promise<ResponseOf<typeof deleteAclsApi>> {
+const deleteAclsPolicy: Policy<typeof deleteAclsApi> = perRequest(
+  ACTIONS.alterCluster,
+  (error, { filters }) => ({
+    filterResults: entryErrors(filters, error),
+  }),
+)
+
+async function handleDeleteAcls({
+  broker,
+  request,
+}: KafkaCall<typeof deleteAclsApi>): Promise<ResponseOf<typeof deleteAclsApi>> {
   const forward = controllerForwarder(broker)
   const filterResults = await processInBatches(request.filters, toAclQuery, async (filters) => {
     const { removed } = await forward(deleteAcls, { filters })

@@ -1,18 +1,15 @@
-// Serves Kafka's DescribeCluster, DescribeTopicPartitions and DescribeQuorum.
-import type { BrokerNode } from '../../broker/broker-node.ts'
 import { isStandbyNode } from '../../core/metadata/cluster-image.ts'
-import type {
-  describeClusterApi,
-  describeTopicPartitionsApi,
-} from '../../formats/kafka-wire/apis/metadata.ts'
-import type { describeQuorumApi } from '../../formats/kafka-wire/apis/quorum.ts'
-import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import { describeClusterApi, describeTopicPartitionsApi } from '../../formats/kafka-wire/apis/metadata.ts'
+import { describeQuorumApi } from '../../formats/kafka-wire/apis/quorum.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { describeQuorum } from '../../formats/protocol/quorum-admin.ts'
 import { KAFKA_PARTITIONS_PER_PAGE_MAX } from '../../model/limits.ts'
 import { isCoordinatorTopic } from '../../model/topic-name.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
 import { kafkaBrokers } from '../serving/brokers.ts'
-import type { KafkaCall } from '../serving/call.ts'
+import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import { type Policy, type PolicyCall, perRequest, policy, splitAuthorized } from '../serving/policy.ts'
 import { reportedControllerId } from '../serving/standbys.ts'
 import { ALL_OPERATIONS, findTopic, partitionMetadata } from '../serving/topics.ts'
 import { toEntryResult } from './entries.ts'
@@ -21,10 +18,34 @@ import { controllerForwarder } from './forward.ts'
 const BROKER_ENDPOINT_TYPE = 1
 const METADATA_TOPIC = '__cluster_metadata'
 
-export function handleDescribeCluster(
-  broker: BrokerNode,
-  { request, connection }: KafkaCall<typeof describeClusterApi>,
-): ResponseOf<typeof describeClusterApi> {
+export function addClusterHandlers(router: KafkaRouter): void {
+  router.handle(describeClusterApi, describeClusterPolicy, handleDescribeCluster)
+  router.handle(
+    describeTopicPartitionsApi,
+    policy(ACTIONS.describeTopic, authorizeDescribePartitions),
+    handleDescribeTopicPartitions,
+  )
+  router.handle(describeQuorumApi, perRequest(ACTIONS.describeCluster), handleDescribeQuorum)
+}
+
+/** DescribeCluster needs no permission, since every client needs the broker list. */
+const describeClusterPolicy: Policy<typeof describeClusterApi> = policy(
+  ACTIONS.anyone,
+  async ({ permissions, serve }) => {
+    const served = await serve()
+    return {
+      ...served,
+      clusterAuthorizedOperations:
+        served.clusterAuthorizedOperations && permissions.authorizedOperationBits('cluster'),
+    }
+  },
+)
+
+function handleDescribeCluster({
+  broker,
+  request,
+  connection,
+}: KafkaCall<typeof describeClusterApi>): ResponseOf<typeof describeClusterApi> {
   if (request.endpointType !== BROKER_ENDPOINT_TYPE) {
     return {
       errorCode: KAFKA_ERRORS.UNSUPPORTED_ENDPOINT_TYPE,
@@ -47,11 +68,40 @@ export function handleDescribeCluster(
 
 type TopicPartitionsPage = ResponseOf<typeof describeTopicPartitionsApi>
 
+/** Passes only describable topics to the handler, because the response's pagination cursor reveals the next topic's name. */
+async function authorizeDescribePartitions({
+  request,
+  check,
+  permissions,
+  broker,
+  serve,
+}: PolicyCall<typeof describeTopicPartitionsApi>): Promise<TopicPartitionsPage> {
+  const requested =
+    request.topics.length > 0
+      ? request.topics.filter(({ name }) => name >= (request.cursor?.topicName ?? ''))
+      : [...broker.newestImage.topicIds.keys()]
+          .filter((name) => permissions.mayDescribe(name))
+          .map((name) => ({ name }))
+  const [allowed, denied] = splitAuthorized(
+    requested,
+    ({ name }) => check(name),
+    ({ name }, { errorCode }) => ({ name, errorCode }),
+  )
+  if (allowed.length === 0) return { topics: denied }
+  const served = await serve({ topics: allowed })
+  const topics = (served.topics ?? []).map((topic) => ({
+    ...topic,
+    topicAuthorizedOperations:
+      topic.topicAuthorizedOperations && permissions.authorizedOperationBits('topic', topic.name ?? ''),
+  }))
+  return { ...served, topics: [...topics, ...denied] }
+}
+
 /** Paginates by topic name. An empty topic list means all topics. */
-export function handleDescribeTopicPartitions(
-  { newestImage: image }: BrokerNode,
-  { topics: named, responsePartitionLimit, cursor }: RequestOf<typeof describeTopicPartitionsApi>,
-): TopicPartitionsPage {
+function handleDescribeTopicPartitions({
+  broker: { newestImage: image },
+  request: { topics: named, responsePartitionLimit, cursor },
+}: KafkaCall<typeof describeTopicPartitionsApi>): TopicPartitionsPage {
   const names = new Set(named.length === 0 ? image.topicIds.keys() : named.map(({ name }) => name))
   const topics: NonNullable<TopicPartitionsPage['topics']>[number][] = []
   let partitionsLeft = Math.max(1, Math.min(responsePartitionLimit, KAFKA_PARTITIONS_PER_PAGE_MAX))
@@ -84,10 +134,10 @@ export function handleDescribeTopicPartitions(
 }
 
 /** Raft learners are reported as observers. Metadata offsets are inclusive; Kafka's end offsets are exclusive. */
-export async function handleDescribeQuorum(
-  broker: BrokerNode,
-  { topics }: RequestOf<typeof describeQuorumApi>,
-): Promise<ResponseOf<typeof describeQuorumApi>> {
+async function handleDescribeQuorum({
+  broker,
+  request: { topics },
+}: KafkaCall<typeof describeQuorumApi>): Promise<ResponseOf<typeof describeQuorumApi>> {
   const [topic] = topics
   if (
     topics.length !== 1 ||

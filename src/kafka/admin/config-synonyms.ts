@@ -16,7 +16,7 @@ export type NativeConfig = Pick<
   ResponseOf<typeof describeConfigs>['configs'][number],
   'name' | 'value' | 'defaultValue' | 'doc' | 'source' | 'dynamic'
 >
-export type Synonym = Pick<NativeConfig, 'name' | 'value' | 'source'>
+type Synonym = Pick<NativeConfig, 'name' | 'value' | 'source'>
 
 /** The topic's override, then the defaults under their broker names. */
 export function topicSynonyms(

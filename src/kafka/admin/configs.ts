@@ -1,13 +1,14 @@
 // Serves Kafka's DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. The broker describes configs from its own metadata. It turns
 // both kinds of change into the native `alter-configs` request, and forwards that to the active controller.
+
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { groupBy } from '../../base/group-by.ts'
-import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { splitList } from '../../base/text-list.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { checkDeadLetterConfig } from '../../broker/groups/dead-letter-config.ts'
 import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'
-import { topicNamed } from '../../core/metadata/cluster-image.ts'
+import { type ClusterImage, topicNamed } from '../../core/metadata/cluster-image.ts'
 import type { ConfigChange } from '../../core/metadata/decisions/decide-configs.ts'
 import { GROUP_CONFIGS } from '../../core/metadata/settings/group-configs.ts'
 import { DYNAMIC_SETTING_NAMES } from '../../core/metadata/settings/node-settings.ts'
@@ -17,16 +18,21 @@ import {
   expiresByOldDefault,
   topicDefaultsOf,
 } from '../../core/metadata/settings/topic-defaults.ts'
-import type {
+import {
   alterConfigsApi,
   describeConfigsApi,
   incrementalAlterConfigsApi,
+  listConfigResourcesApi,
 } from '../../formats/kafka-wire/apis/configs.ts'
-import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { alterConfigs } from '../../formats/protocol/configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { KEY_INDEX } from '../../model/keys.ts'
-import type { KafkaCall } from '../serving/call.ts'
+import { CONFIG_REFUSAL_LINES_MAX } from '../../model/limits.ts'
+import { ACTIONS, type ConfigResource, type PermissionCheck } from '../../security/acl/actions.ts'
+import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
+import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import { type Policy, perRequest, policy, splitAuthorized } from '../serving/policy.ts'
 import {
   CONFIG_SOURCE_CODES,
   isList,
@@ -40,7 +46,7 @@ import { processEntries } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 import { describeGroupConfigs } from './group-configs.ts'
 
-export const RESOURCE_TYPES = { topic: 2, broker: 4, group: 32 } as const
+const RESOURCE_TYPES = { topic: 2, broker: 4, group: 32 } as const
 const OPERATION_CODES = { set: 0, delete: 1, append: 2, subtract: 3 } as const
 const ALTERABLE_CONFIG_NAMES: Readonly<Record<Resource, readonly string[]>> = {
   topic: Object.keys(TOPIC_SETTINGS).filter((name) => name !== KEY_INDEX),
@@ -48,15 +54,48 @@ const ALTERABLE_CONFIG_NAMES: Readonly<Record<Resource, readonly string[]>> = {
   group: Object.keys(GROUP_CONFIGS),
 }
 
-export interface NamedResource {
+interface NamedResource {
   readonly resourceType: number
   readonly resourceName: string
 }
 
-export async function handleDescribeConfigs(
-  broker: BrokerNode,
-  { resources, includeSynonyms, includeDocumentation }: RequestOf<typeof describeConfigsApi>,
-): Promise<ResponseOf<typeof describeConfigsApi>> {
+export function addConfigHandlers(router: KafkaRouter, broker: BrokerNode): void {
+  const refusalLog = new RateLimitedLog(broker.environment, CONFIG_REFUSAL_LINES_MAX)
+  router.handle(describeConfigsApi, describeConfigsPolicy, handleDescribeConfigs)
+  router.handle(alterConfigsApi, alterConfigsPolicy, handleAlterConfigs)
+  router.handle(incrementalAlterConfigsApi, incrementalAlterConfigsPolicy, (call) =>
+    handleIncrementalAlterConfigs(call, refusalLog),
+  )
+  // As in Kafka, this one permission shows the names of all topics.
+  router.handle(listConfigResourcesApi, perRequest(ACTIONS.listConfigResources), handleListConfigResources)
+}
+
+const describeConfigsPolicy: Policy<typeof describeConfigsApi> = policy(
+  ACTIONS.describeConfigs,
+  async ({ request, check, serve }) => {
+    const [resources, denied] = splitAuthorizedResources(request.resources, check)
+    const { results = [] } = await serve({ resources })
+    return { results: [...results, ...denied] }
+  },
+)
+
+/** Every resource type other than topic and group is authorized as the cluster. */
+function splitAuthorizedResources<Entry extends NamedResource>(
+  resources: readonly Entry[],
+  check: PermissionCheck<ConfigResource>,
+): readonly [allowed: Entry[], denied: NamedResource[]] {
+  return splitAuthorized(
+    resources,
+    ({ resourceType, resourceName }) =>
+      check({ resource: resourceOfType(resourceType) ?? 'broker', name: resourceName }),
+    ({ resourceType, resourceName }, error) => ({ resourceType, resourceName, ...error }),
+  )
+}
+
+async function handleDescribeConfigs({
+  broker,
+  request: { resources, includeSynonyms, includeDocumentation },
+}: KafkaCall<typeof describeConfigsApi>): Promise<ResponseOf<typeof describeConfigsApi>> {
   // A resource listed twice gets one result with the configs of both entries.
   const merged = [...groupBy(resources, (entry) => `${entry.resourceType} ${entry.resourceName}`).values()]
   const results = await processEntries(
@@ -78,11 +117,21 @@ export async function handleDescribeConfigs(
   return { results }
 }
 
+const alterConfigsPolicy: Policy<typeof alterConfigsApi> = policy(
+  ACTIONS.alterConfigs,
+  async ({ request, check, serve }) => {
+    const [resources, denied] = splitAuthorizedResources(request.resources, check)
+    const { responses = [] } = await serve({ resources })
+    return { responses: [...responses, ...denied] }
+  },
+)
+
 /** AlterConfigs replaces all configs, so each one missing from the request is explicitly reset at the controller. */
-export async function handleAlterConfigs(
-  broker: BrokerNode,
-  { request: { resources, validateOnly }, permissions }: KafkaCall<typeof alterConfigsApi>,
-): Promise<ResponseOf<typeof alterConfigsApi>> {
+async function handleAlterConfigs({
+  broker,
+  request: { resources, validateOnly },
+  permissions,
+}: KafkaCall<typeof alterConfigsApi>): Promise<ResponseOf<typeof alterConfigsApi>> {
   const forward = controllerForwarder(broker)
   const responses = await processEntries(resources, resourceIdentity, async (entry) => {
     const resource = resourceKind(entry)
@@ -104,9 +153,11 @@ export async function handleAlterConfigs(
   return { responses }
 }
 
-export async function handleIncrementalAlterConfigs(
-  broker: BrokerNode,
-  { request: { resources, validateOnly }, permissions }: KafkaCall<typeof incrementalAlterConfigsApi>,
+/** Both requests list their resources alike, and the policy passes on each allowed one as it is. */
+const incrementalAlterConfigsPolicy = alterConfigsPolicy as Policy<typeof incrementalAlterConfigsApi>
+
+async function handleIncrementalAlterConfigs(
+  { broker, request: { resources, validateOnly }, permissions }: KafkaCall<typeof incrementalAlterConfigsApi>,
   refusalLog: RateLimitedLog,
 ): Promise<ResponseOf<typeof incrementalAlterConfigsApi>> {
   const forward = controllerForwarder(broker)
@@ -197,7 +248,7 @@ function resourceIdentity({ resourceType, resourceName }: NamedResource): NamedR
 }
 
 /** null for a type of resource that has no configs in Vltava. */
-export function resourceOfType(resourceType: number): Resource | null {
+function resourceOfType(resourceType: number): Resource | null {
   return (
     (Object.keys(RESOURCE_TYPES) as Resource[]).find((kind) => RESOURCE_TYPES[kind] === resourceType) ?? null
   )
@@ -212,4 +263,39 @@ function resourceKind({ resourceType, resourceName }: NamedResource): Resource {
     'INVALID_REQUEST',
     `Only topics (resource type 2), brokers (4) and groups (32) have configs, got type ${resourceType}.`,
   )
+}
+
+const BROKER_LOGGER = 8
+const CLIENT_METRICS = 16
+
+type ListNames = (image: ClusterImage) => Iterable<string>
+
+/** Vltava has neither logger configs nor client metrics subscriptions, so it lists none. */
+const NAMES_BY_RESOURCE_TYPE: ReadonlyMap<number, ListNames> = new Map<number, ListNames>([
+  [RESOURCE_TYPES.group, ({ groupConfigs }) => groupConfigs.keys()],
+  [CLIENT_METRICS, () => []],
+  [BROKER_LOGGER, () => []],
+  [
+    RESOURCE_TYPES.broker,
+    ({ brokers }) =>
+      [...brokers.values()].filter(({ fenced }) => !fenced).map(({ brokerId }) => String(brokerId)),
+  ],
+  [RESOURCE_TYPES.topic, ({ topicIds }) => topicIds.keys()],
+])
+
+function handleListConfigResources({
+  broker: { newestImage },
+  request: { resourceTypes },
+  version,
+}: KafkaCall<typeof listConfigResourcesApi>): ResponseOf<typeof listConfigResourcesApi> {
+  // Version 0 is ListClientMetricsResources.
+  const wanted = new Set(version === 0 ? [CLIENT_METRICS] : resourceTypes)
+  if ([...wanted].some((type) => !NAMES_BY_RESOURCE_TYPE.has(type)))
+    return { errorCode: KAFKA_ERRORS.UNSUPPORTED_VERSION }
+  const configResources = [...NAMES_BY_RESOURCE_TYPE]
+    .filter(([type]) => wanted.size === 0 || wanted.has(type))
+    .flatMap(([resourceType, namesIn]) =>
+      [...namesIn(newestImage)].map((resourceName) => ({ resourceName, resourceType })),
+    )
+  return { configResources }
 }

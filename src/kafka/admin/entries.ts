@@ -17,12 +17,7 @@ import {
   KAFKA_ADMIN_ENTRIES_MAX,
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../model/limits.ts'
-import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
-
-export interface EntryResult {
-  readonly errorCode: number
-  readonly errorMessage: string | null
-}
+import { type EntryResult, KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
 
 export const SUCCESS: EntryResult = { errorCode: KAFKA_ERRORS.NONE, errorMessage: null }
 

@@ -10,7 +10,7 @@ const TIMEOUT_DEFAULT_MS = 25_000
 /** The largest timeout that the native APIs accept. */
 const TIMEOUT_MAX_MS = 300_000
 
-export type ControllerForwarder = <A extends AnyApi>(
+type ControllerForwarder = <A extends AnyApi>(
   api: A,
   request: Omit<RequestOf<A>, 'timeoutMs'>,
 ) => Promise<ResponseOf<A>>

@@ -1,16 +1,17 @@
-// Serves the Kafka admin requests about the logs on this broker: DescribeLogDirs, AlterReplicaLogDirs and DescribeProducers.
-import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { ProducerEntry } from '../../core/log/producer-table.ts'
-import type {
+import {
   alterReplicaLogDirsApi,
   describeLogDirsApi,
   describeProducersApi,
 } from '../../formats/kafka-wire/apis/replicas.ts'
-import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
 import { KAFKA_DESCRIBED_PRODUCERS_MAX } from '../../model/limits.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import { type Policy, perRequest, perTopic } from '../serving/policy.ts'
 import {
   groupRowsByTopic,
   partitionFilter,
@@ -19,10 +20,17 @@ import {
   requirePartition,
 } from './entries.ts'
 
-export async function handleDescribeLogDirs(
-  { nodeId, image, registry, directory }: BrokerNode,
-  { topics }: RequestOf<typeof describeLogDirsApi>,
-): Promise<ResponseOf<typeof describeLogDirsApi>> {
+export function addLogHandlers(router: KafkaRouter): void {
+  // Before version 3 there is no error field; clients treat an empty response as an authorization failure.
+  router.handle(describeLogDirsApi, perRequest(ACTIONS.describeCluster), handleDescribeLogDirs)
+  router.handle(alterReplicaLogDirsApi, alterLogDirsPolicy, handleAlterLogDirs)
+  router.handle(describeProducersApi, describeProducersPolicy, handleDescribeProducers)
+}
+
+async function handleDescribeLogDirs({
+  broker: { nodeId, image, registry, directory },
+  request: { topics },
+}: KafkaCall<typeof describeLogDirsApi>): Promise<ResponseOf<typeof describeLogDirsApi>> {
   const isWanted = partitionFilter(topics)
   const logs = [...registry.hostedPartitions].flatMap(({ topicId, partition, log }) => {
     const topic = image.topics.get(topicId)?.name
@@ -44,11 +52,23 @@ export async function handleDescribeLogDirs(
   return { results: [result] }
 }
 
+const alterLogDirsPolicy: Policy<typeof alterReplicaLogDirsApi> = perRequest(
+  ACTIONS.alterCluster,
+  ({ errorCode }, { dirs }) => ({
+    results: dirs
+      .flatMap(({ topics }) => topics)
+      .map(({ name, partitions }) => ({
+        topicName: name,
+        partitions: partitions.map((partitionIndex) => ({ partitionIndex, errorCode })),
+      })),
+  }),
+)
+
 /** A broker has one log directory, so nothing moves. kafka-reassign-partitions sends this for rollback plans anyway. */
-export async function handleAlterLogDirs(
-  { image, registry, directory }: BrokerNode,
-  { dirs }: RequestOf<typeof alterReplicaLogDirsApi>,
-): Promise<ResponseOf<typeof alterReplicaLogDirsApi>> {
+async function handleAlterLogDirs({
+  broker: { image, registry, directory },
+  request: { dirs },
+}: KafkaCall<typeof alterReplicaLogDirsApi>): Promise<ResponseOf<typeof alterReplicaLogDirsApi>> {
   const moves = dirs.flatMap(({ path, topics }) =>
     topics.map(({ name, partitions }) => ({
       name,
@@ -67,11 +87,23 @@ export async function handleAlterLogDirs(
   }
 }
 
+const describeProducersPolicy: Policy<typeof describeProducersApi> = perTopic(
+  ACTIONS.readTopic,
+  ({ name, partitionIndexes }, { errorCode }) => ({
+    name,
+    partitions: partitionIndexes.map((partitionIndex) => ({ partitionIndex, errorCode })),
+  }),
+)
+
 /** As in Kafka, any replica serves DescribeProducers, not only the leader. */
-export async function handleDescribeProducers(
-  { image, registry, environment: { clock } }: BrokerNode,
-  { topics }: RequestOf<typeof describeProducersApi>,
-): Promise<ResponseOf<typeof describeProducersApi>> {
+async function handleDescribeProducers({
+  broker: {
+    image,
+    registry,
+    environment: { clock },
+  },
+  request: { topics },
+}: KafkaCall<typeof describeProducersApi>): Promise<ResponseOf<typeof describeProducersApi>> {
   const wallOffsetMs = clock.wallMs() - clock.monotonicMs()
   let producersLeft = KAFKA_DESCRIBED_PRODUCERS_MAX
   const outcomes = await processPartitions(

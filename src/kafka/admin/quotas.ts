@@ -1,7 +1,4 @@
-// Serves Kafka's DescribeClientQuotas and AlterClientQuotas (KIP-546). A quota belongs to an entity, whose components are a user, a client
-// id or an IP address. Kafka encodes the default of a component as a null name, and omits the components that are absent.
-import type { BrokerNode } from '../../broker/broker-node.ts'
-import type { alterClientQuotasApi, describeClientQuotasApi } from '../../formats/kafka-wire/apis/users.ts'
+import { alterClientQuotasApi, describeClientQuotasApi } from '../../formats/kafka-wire/apis/users.ts'
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { alterQuotas } from '../../formats/protocol/security/access-admin.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -16,6 +13,9 @@ import {
   quotaMatcher,
   toQuotaValueList,
 } from '../../model/quotas.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
+import { entryErrors, type Policy, perRequest } from '../serving/policy.ts'
 import { describeSecurityMetadata, processEntries, SUCCESS } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
@@ -24,10 +24,15 @@ type QuotaFilter = RequestOf<typeof describeClientQuotasApi>
 const ENTITY_TYPES = { user: 'user', clientId: 'client-id', ip: 'ip' } as const
 const MATCH_TYPES = { exact: 0, default: 1, any: 2 } as const
 
-export function handleDescribeQuotas(
-  broker: BrokerNode,
-  request: QuotaFilter,
-): ResponseOf<typeof describeClientQuotasApi> {
+export function addQuotaHandlers(router: KafkaRouter): void {
+  router.handle(describeClientQuotasApi, perRequest(ACTIONS.describeQuotas), handleDescribeQuotas)
+  router.handle(alterClientQuotasApi, alterQuotasPolicy, handleAlterQuotas)
+}
+
+function handleDescribeQuotas({
+  broker,
+  request,
+}: KafkaCall<typeof describeClientQuotasApi>): ResponseOf<typeof describeClientQuotasApi> {
   return describeSecurityMetadata(broker, ({ quotas }) => ({
     entries: [...quotas.values()].filter(toQuotaFilter(request)).map(({ entity, values }) => ({
       entity: QUOTA_ENTITY_FIELDS.filter((part) => entity[part] !== null).map((part) => ({
@@ -39,10 +44,17 @@ export function handleDescribeQuotas(
   }))
 }
 
-export async function handleAlterQuotas(
-  broker: BrokerNode,
-  request: RequestOf<typeof alterClientQuotasApi>,
-): Promise<ResponseOf<typeof alterClientQuotasApi>> {
+const alterQuotasPolicy: Policy<typeof alterClientQuotasApi> = perRequest(
+  ACTIONS.alterQuotas,
+  (error, { entries }) => ({
+    entries: entryErrors(entries, error),
+  }),
+)
+
+async function handleAlterQuotas({
+  broker,
+  request,
+}: KafkaCall<typeof alterClientQuotasApi>): Promise<ResponseOf<typeof alterClientQuotasApi>> {
   const forward = controllerForwarder(broker)
   const entries = await processEntries(
     request.entries,

@@ -1,5 +1,3 @@
-// Serves Kafka's ElectLeaders, AlterPartitionReassignments and ListPartitionReassignments, by forwarding them to the active controller.
-import type { BrokerNode } from '../../broker/broker-node.ts'
 import {
   type ClusterImage,
   isStandbyNode,
@@ -7,19 +5,21 @@ import {
   type PartitionImage,
 } from '../../core/metadata/cluster-image.ts'
 import { awaitsComparison } from '../../core/metadata/decisions/decide-unclean-recovery.ts'
-import type {
+import {
   alterPartitionReassignmentsApi,
   electLeadersApi,
   listPartitionReassignmentsApi,
 } from '../../formats/kafka-wire/apis/replicas.ts'
-import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { electLeaders } from '../../formats/protocol/elect-leaders.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../../formats/protocol/reassign.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { REPLICAS_MAX } from '../../model/limits.ts'
-import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
+import { type EntryResult, KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import { type Policy, perRequest } from '../serving/policy.ts'
 import {
-  type EntryResult,
   groupRowsByTopic,
   partitionFilter,
   processEntries,
@@ -31,10 +31,27 @@ import { controllerForwarder } from './forward.ts'
 
 const ELECTION_TYPES = ['preferred', 'unclean'] as const
 
-export async function handleElectLeaders(
-  broker: BrokerNode,
-  { electionType, topicPartitions, timeoutMs }: RequestOf<typeof electLeadersApi>,
-): Promise<ResponseOf<typeof electLeadersApi>> {
+export function addReplicaHandlers(router: KafkaRouter): void {
+  router.handle(electLeadersApi, electLeadersPolicy, handleElectLeaders)
+  router.handle(alterPartitionReassignmentsApi, perRequest(ACTIONS.alterCluster), handleAlterReassignments)
+  router.handle(listPartitionReassignmentsApi, perRequest(ACTIONS.describeCluster), handleListReassignments)
+}
+
+const electLeadersPolicy: Policy<typeof electLeadersApi> = perRequest(
+  ACTIONS.alterCluster,
+  ({ errorCode }, { topicPartitions }) => ({
+    errorCode,
+    replicaElectionResults: topicPartitions?.map(({ topic, partitions }) => ({
+      topic,
+      partitionResult: partitions.map((partitionId) => ({ partitionId, errorCode })),
+    })),
+  }),
+)
+
+async function handleElectLeaders({
+  broker,
+  request: { electionType, topicPartitions, timeoutMs },
+}: KafkaCall<typeof electLeadersApi>): Promise<ResponseOf<typeof electLeadersApi>> {
   const election = ELECTION_TYPES[electionType]
   if (election === undefined) return { errorCode: KAFKA_ERRORS.INVALID_REQUEST }
   const image = broker.newestImage
@@ -87,10 +104,12 @@ export async function handleElectLeaders(
   }
 }
 
-export async function handleAlterReassignments(
-  broker: BrokerNode,
-  { topics, allowReplicationFactorChange, timeoutMs }: RequestOf<typeof alterPartitionReassignmentsApi>,
-): Promise<ResponseOf<typeof alterPartitionReassignmentsApi>> {
+async function handleAlterReassignments({
+  broker,
+  request: { topics, allowReplicationFactorChange, timeoutMs },
+}: KafkaCall<typeof alterPartitionReassignmentsApi>): Promise<
+  ResponseOf<typeof alterPartitionReassignmentsApi>
+> {
   const outcomes = await processPartitions(topics, (entry) => {
     const partition = requirePartition(broker.newestImage, entry)
     const replicas = entry.replicas && withoutEchoedStandbys(broker.newestImage, partition, entry.replicas)
@@ -146,10 +165,12 @@ function checkTargetReplicas(
   )
 }
 
-export async function handleListReassignments(
-  broker: BrokerNode,
-  { topics, timeoutMs }: RequestOf<typeof listPartitionReassignmentsApi>,
-): Promise<ResponseOf<typeof listPartitionReassignmentsApi>> {
+async function handleListReassignments({
+  broker,
+  request: { topics, timeoutMs },
+}: KafkaCall<typeof listPartitionReassignmentsApi>): Promise<
+  ResponseOf<typeof listPartitionReassignmentsApi>
+> {
   const isWanted = partitionFilter(
     topics?.map(({ name, partitionIndexes }) => ({ topic: name, partitions: partitionIndexes })) ?? null,
   )

@@ -1,10 +1,8 @@
-// Serves Kafka's CreateTopics, DeleteTopics and CreatePartitions through the active controller, and DeleteRecords on this broker.
-import type { BrokerNode } from '../../broker/broker-node.ts'
 import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'
 import type { Assignments } from '../../core/metadata/placement/place-new-partitions.ts'
 import { checkTopicConfigs } from '../../core/metadata/settings/topic-configs.ts'
 import { topicDefaultsOf, withDefaultRetention } from '../../core/metadata/settings/topic-defaults.ts'
-import type {
+import {
   createPartitionsApi,
   createTopicsApi,
   deleteRecordsApi,
@@ -17,6 +15,9 @@ import { changeTopic, deleteTopic } from '../../formats/protocol/topics.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { KAFKA_ADMIN_ENTRIES_MAX } from '../../model/limits.ts'
 import { QUEUE_ORDER_EVENT } from '../../model/queues/jobs.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
+import { type Policy, partitionErrors, perTopic, policy, splitAuthorized } from '../serving/policy.ts'
 import { toKafkaConfigs } from './config-mapping.ts'
 import { groupRowsByTopic, processEntries, processPartitions, requirePartition } from './entries.ts'
 import { controllerForwarder, effectiveTimeout } from './forward.ts'
@@ -28,10 +29,22 @@ const KAFKA_UNSET_VALUE = -1
 
 type NewTopic = RequestOf<typeof createTopicsApi>['topics'][number]
 
-export async function handleCreateTopics(
-  broker: BrokerNode,
-  { topics, timeoutMs, validateOnly }: RequestOf<typeof createTopicsApi>,
-): Promise<ResponseOf<typeof createTopicsApi>> {
+export function addTopicHandlers(router: KafkaRouter): void {
+  router.handle(createTopicsApi, createTopicsPolicy, handleCreateTopics)
+  router.handle(deleteTopicsApi, deleteTopicsPolicy, handleDeleteTopics)
+  router.handle(createPartitionsApi, createPartitionsPolicy, handleCreatePartitions)
+  router.handle(deleteRecordsApi, perTopic(ACTIONS.deleteRecords, partitionErrors), handleDeleteRecords)
+}
+
+const createTopicsPolicy: Policy<typeof createTopicsApi> = perTopic(
+  ACTIONS.createTopic,
+  ({ name }, error) => ({ name, ...error }),
+)
+
+async function handleCreateTopics({
+  broker,
+  request: { topics, timeoutMs, validateOnly },
+}: KafkaCall<typeof createTopicsApi>): Promise<ResponseOf<typeof createTopicsApi>> {
   const forward = controllerForwarder(broker, timeoutMs)
   const outcomes = await processEntries(
     topics,
@@ -83,10 +96,23 @@ function toAssignments({ assignments, numPartitions, replicationFactor }: NewTop
     })
 }
 
-export async function handleDeleteTopics(
-  broker: BrokerNode,
-  { topics, topicNames, timeoutMs }: RequestOf<typeof deleteTopicsApi>,
-): Promise<ResponseOf<typeof deleteTopicsApi>> {
+const deleteTopicsPolicy: Policy<typeof deleteTopicsApi> = policy(
+  ACTIONS.deleteTopic,
+  async ({ request, check, serve }) => {
+    const [topics, denied] = splitAuthorized(
+      [...request.topics, ...request.topicNames.map((name) => ({ name, topicId: NO_UUID }))],
+      ({ name, topicId }) => check(name ?? { topicId }),
+      (entry, error) => ({ ...entry, ...error }),
+    )
+    const { responses = [] } = await serve({ topics, topicNames: [] })
+    return { responses: [...responses, ...denied] }
+  },
+)
+
+async function handleDeleteTopics({
+  broker,
+  request: { topics, topicNames, timeoutMs },
+}: KafkaCall<typeof deleteTopicsApi>): Promise<ResponseOf<typeof deleteTopicsApi>> {
   const forward = controllerForwarder(broker, timeoutMs)
   const entries = [...topics, ...topicNames.map((name) => ({ name, topicId: NO_UUID }))]
   const responses = await processEntries(
@@ -105,13 +131,26 @@ export async function handleDeleteTopics(
   return { responses }
 }
 
+const createPartitionsPolicy: Policy<typeof createPartitionsApi> = policy(
+  ACTIONS.alterTopic,
+  async ({ request, check, serve }) => {
+    const [topics, denied] = splitAuthorized(
+      request.topics,
+      ({ name }) => check(name),
+      ({ name }, error) => ({ name, ...error }),
+    )
+    const { results = [] } = await serve({ topics })
+    return { results: [...results, ...denied] }
+  },
+)
+
 /**
  * Adds the partitions. That moves keys, so it logs a warning if a queue of the topic delivers in key order, which later jobs could break.
  */
-export async function handleCreatePartitions(
-  broker: BrokerNode,
-  { topics, timeoutMs, validateOnly }: RequestOf<typeof createPartitionsApi>,
-): Promise<ResponseOf<typeof createPartitionsApi>> {
+async function handleCreatePartitions({
+  broker,
+  request: { topics, timeoutMs, validateOnly },
+}: KafkaCall<typeof createPartitionsApi>): Promise<ResponseOf<typeof createPartitionsApi>> {
   const forward = controllerForwarder(broker, timeoutMs)
   const growths = topics
     .slice(0, KAFKA_ADMIN_ENTRIES_MAX)
@@ -134,10 +173,10 @@ export async function handleCreatePartitions(
   return { results }
 }
 
-export async function handleDeleteRecords(
-  broker: BrokerNode,
-  { topics, timeoutMs }: RequestOf<typeof deleteRecordsApi>,
-): Promise<ResponseOf<typeof deleteRecordsApi>> {
+async function handleDeleteRecords({
+  broker,
+  request: { topics, timeoutMs },
+}: KafkaCall<typeof deleteRecordsApi>): Promise<ResponseOf<typeof deleteRecordsApi>> {
   const outcomes = await processPartitions(topics, async (entry) => {
     const { topicId, partition } = requirePartition(broker.image, entry)
     if (entry.offset < KAFKA_UNSET_VALUE) throw new VltavaError('OFFSET_OUT_OF_RANGE')

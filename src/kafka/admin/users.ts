@@ -1,8 +1,8 @@
 // Serves Kafka's DescribeUserScramCredentials and AlterUserScramCredentials. Changes are forwarded to the active controller.
+
 import { groupBy } from '../../base/group-by.ts'
 import type { Hashing } from '../../base/hashing.ts'
-import type { BrokerNode } from '../../broker/broker-node.ts'
-import type {
+import {
   alterUserScramCredentialsApi,
   describeUserScramCredentialsApi,
 } from '../../formats/kafka-wire/apis/users.ts'
@@ -18,8 +18,11 @@ import {
   type ScramMechanism,
   userNameValidationError,
 } from '../../model/users.ts'
-import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import { describeSecurityMetadata, type EntryResult, processEntries, SUCCESS } from './entries.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
+import { type EntryResult, KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import { entryErrors, type Policy, perRequest } from '../serving/policy.ts'
+import { describeSecurityMetadata, processEntries, SUCCESS } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
 const UNKNOWN_USER_ERROR: EntryResult = {
@@ -38,10 +41,15 @@ const UNSUPPORTED_MECHANISM_ERROR: EntryResult = {
 /** Kafka numbers SCRAM mechanisms from 1. */
 const toMechanism = (code: number): ScramMechanism | undefined => SCRAM_MECHANISMS[code - 1]
 
-export function handleDescribeUsers(
-  broker: BrokerNode,
-  request: RequestOf<typeof describeUserScramCredentialsApi>,
-): ResponseOf<typeof describeUserScramCredentialsApi> {
+export function addUserHandlers(router: KafkaRouter): void {
+  router.handle(describeUserScramCredentialsApi, perRequest(ACTIONS.describeCluster), handleDescribeUsers)
+  router.handle(alterUserScramCredentialsApi, alterUsersPolicy, handleAlterUsers)
+}
+
+function handleDescribeUsers({
+  broker,
+  request,
+}: KafkaCall<typeof describeUserScramCredentialsApi>): ResponseOf<typeof describeUserScramCredentialsApi> {
   return describeSecurityMetadata(broker, ({ users }) => {
     const requested = request.users?.map(({ name }) => name) ?? []
     const names = requested.length === 0 ? [...users.keys()].sort() : requested
@@ -57,11 +65,24 @@ export function handleDescribeUsers(
   })
 }
 
+const alterUsersPolicy: Policy<typeof alterUserScramCredentialsApi> = perRequest(
+  ACTIONS.alterCluster,
+  (error, { deletions, upsertions }) => {
+    const names = new Set([...deletions, ...upsertions].map(({ name }) => name))
+    return {
+      results: entryErrors(
+        [...names].map((user) => ({ user })),
+        error,
+      ),
+    }
+  },
+)
+
 /** One user's changes are atomic. Unlike in Kafka they may cover both mechanisms, so a password changes in one step. */
-export async function handleAlterUsers(
-  broker: BrokerNode,
-  request: RequestOf<typeof alterUserScramCredentialsApi>,
-): Promise<ResponseOf<typeof alterUserScramCredentialsApi>> {
+async function handleAlterUsers({
+  broker,
+  request,
+}: KafkaCall<typeof alterUserScramCredentialsApi>): Promise<ResponseOf<typeof alterUserScramCredentialsApi>> {
   const forward = controllerForwarder(broker)
   const deletions = groupBy(request.deletions, ({ name }) => name)
   const upsertions = groupBy(request.upsertions, ({ name }) => name)

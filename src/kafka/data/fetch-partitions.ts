@@ -51,7 +51,7 @@ export interface PartitionRead extends ConsumerPosition {
 }
 
 /** What to read from a partition, or the Kafka error code to report for it. */
-export type ReadPlan = PartitionRead | number
+type ReadPlan = PartitionRead | number
 
 export function usesTopicIds({ version }: FetchCall): boolean {
   return version >= TOPIC_IDS_FROM_VERSION

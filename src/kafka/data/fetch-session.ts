@@ -37,7 +37,7 @@ interface CachedPartition {
 }
 
 /** The request to the broker's session, and the partitions that fail without a read. */
-export interface SessionChanges {
+interface SessionChanges {
   readonly epoch: number
   readonly reads: readonly PartitionRead[]
   readonly forgotten: readonly TopicPartition[]

@@ -1,15 +1,18 @@
 // Serves Kafka's Fetch. The handler plans each requested partition (fetch-partitions.ts). A *plan* is a read or, if it is a number, Kafka's
 // error code. The handler passes the reads to the broker's fetch handler, which native clients use too, and translates the results. In a
 // fetch session (KIP-227), only the partitions that may have changed are planned again.
+
 import { groupBy } from '../../base/group-by.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { FetchRequest, FetchResult } from '../../broker/fetch/fetch-data.ts'
 import { fetchApi } from '../../formats/kafka-wire/apis/fetch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { FETCH_RESPONSE_MAX_BYTES, KAFKA_WAIT_MAX_MS } from '../../model/limits.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
 import { UNRESTRICTED } from '../../security/acl/permissions.ts'
 import type { KafkaClientConnection, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import { type Policy, policy } from '../serving/policy.ts'
 import {
   type FetchCall,
   type FetchResponse,
@@ -30,7 +33,7 @@ import { StandbyReads } from './standby-reads.ts'
 export function addFetchHandler(router: KafkaRouter, broker: BrokerNode): void {
   const slots = new WeakMap<KafkaClientConnection, FetchSessionSlot>()
   const standbyReads = new StandbyReads(broker)
-  router.handle(fetchApi, (call) => {
+  router.handle(fetchApi, fetchPolicy, (call) => {
     checkPartitionsCount(call.request.topics.map(({ partitions }) => partitions))
     const slot = slots.get(call.connection) ?? new FetchSessionSlot(broker, call.connection)
     slots.set(call.connection, slot)
@@ -45,6 +48,9 @@ export function addFetchHandler(router: KafkaRouter, broker: BrokerNode): void {
       : fetchInSession(broker, call, translator, slot, session)
   })
 }
+
+/** The handler authorizes each topic, because a request in a fetch session does not name all that it reads. */
+const fetchPolicy: Policy<typeof fetchApi> = policy(ACTIONS.fetch, ({ serve }) => serve())
 
 async function fetchWithoutSession(
   broker: BrokerNode,

@@ -1,13 +1,16 @@
 // Serves Kafka's ListOffsets and OffsetForLeaderEpoch. In ListOffsets, a negative timestamp selects a special offset, such as the latest.
+
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { OffsetSpec } from '../../broker/requests/list-offsets.ts'
 import { isTiered } from '../../core/metadata/settings/topic-configs.ts'
-import type { listOffsetsApi, offsetForLeaderEpochApi } from '../../formats/kafka-wire/apis/log-offsets.ts'
+import { listOffsetsApi, offsetForLeaderEpochApi } from '../../formats/kafka-wire/apis/log-offsets.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey, type TopicPartition } from '../../model/ids.ts'
-import type { KafkaCall } from '../serving/call.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
+import { type Policy, partitionErrors, perTopic, policy, splitAuthorized } from '../serving/policy.ts'
 import { findTopic } from '../serving/topics.ts'
 import { isolationOf } from './fetch-partitions.ts'
 import { checkPartitionsCount } from './request-bounds.ts'
@@ -24,10 +27,16 @@ const SPECIAL_TIMESTAMPS: ReadonlyMap<number, { readonly fromVersion: number; re
     [-6, { fromVersion: 11, spec: { type: 'earliest-pending-upload' } }],
   ])
 
-export async function handleListOffsets(
-  broker: BrokerNode,
-  { request, version }: KafkaCall<typeof listOffsetsApi>,
-): Promise<ResponseOf<typeof listOffsetsApi>> {
+export function addLogOffsetHandlers(router: KafkaRouter): void {
+  router.handle(listOffsetsApi, perTopic(ACTIONS.describeTopic, partitionErrors), handleListOffsets)
+  router.handle(offsetForLeaderEpochApi, offsetForLeaderEpochPolicy, handleOffsetForLeaderEpoch)
+}
+
+async function handleListOffsets({
+  broker,
+  request,
+  version,
+}: KafkaCall<typeof listOffsetsApi>): Promise<ResponseOf<typeof listOffsetsApi>> {
   checkPartitionsCount(request.topics.map(({ partitions }) => partitions))
   const counts = new Map<string, number>()
   for (const { name, partitions } of request.topics) {
@@ -65,10 +74,26 @@ export async function handleListOffsets(
   return { topics: await Promise.all(topics) }
 }
 
-export function handleOffsetForLeaderEpoch(
-  broker: BrokerNode,
-  { request }: KafkaCall<typeof offsetForLeaderEpochApi>,
-): ResponseOf<typeof offsetForLeaderEpochApi> {
+const offsetForLeaderEpochPolicy: Policy<typeof offsetForLeaderEpochApi> = policy(
+  ACTIONS.describeTopic,
+  async ({ request, check, serve }) => {
+    const [allowed, denied] = splitAuthorized(
+      request.topics,
+      ({ topic }) => check(topic),
+      ({ topic, partitions }, { errorCode }) => ({
+        topic,
+        partitions: partitions.map(({ partition }) => ({ partition, errorCode })),
+      }),
+    )
+    const { topics = [] } = await serve({ topics: allowed })
+    return { topics: [...topics, ...denied] }
+  },
+)
+
+function handleOffsetForLeaderEpoch({
+  broker,
+  request,
+}: KafkaCall<typeof offsetForLeaderEpochApi>): ResponseOf<typeof offsetForLeaderEpochApi> {
   checkPartitionsCount(request.topics.map(({ partitions }) => partitions))
   const topics = request.topics.map(({ topic, partitions }) => ({
     topic,

@@ -1,5 +1,6 @@
 // Serves Kafka's Metadata request from this broker's metadata image. It first auto-creates missing topics, if that is allowed. If a leader
 // that it would name is in the middle of a failover, it delays the response until that is over.
+
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import { metadataApi } from '../../formats/kafka-wire/apis/metadata.ts'
@@ -12,9 +13,11 @@ import {
   TIMERS_TOPIC,
   topicNameValidationError,
 } from '../../model/topic-name.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
 import { kafkaBrokers } from '../serving/brokers.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import { type PolicyCall, policy, splitAuthorized } from '../serving/policy.ts'
 import { readableStandbys, reportedControllerId } from '../serving/standbys.ts'
 import { ALL_OPERATIONS, findTopic, partitionMetadata } from '../serving/topics.ts'
 import { AutoTopicCreator } from './auto-topic-creator.ts'
@@ -29,7 +32,7 @@ type TopicMetadata = NonNullable<Response['topics']>[number]
 
 export function addMetadataHandler(router: KafkaRouter, broker: BrokerNode): void {
   const creator = new AutoTopicCreator(broker)
-  router.handle(metadataApi, async (call) => {
+  router.handle(metadataApi, policy(ACTIONS.describeTopic, authorizeMetadata), async (call) => {
     const mayCreate = broker.settings.autoCreatesTopics && call.request.allowAutoTopicCreation
     // Deduplicate topics, or a small request could cause a huge response.
     const errorsByName = new Map<string, number>()
@@ -59,6 +62,34 @@ export function addMetadataHandler(router: KafkaRouter, broker: BrokerNode): voi
   })
 }
 
+async function authorizeMetadata(call: PolicyCall<typeof metadataApi>): Promise<Response> {
+  const { request, check, permissions, broker, serve } = call
+  const mayCreate = broker.settings.autoCreatesTopics && request.allowAutoTopicCreation
+  const [allowed, denied] = splitAuthorized(
+    request.topics ?? [],
+    (requested) => {
+      const name = requestedName(requested)
+      if (name === null) return check({ topicId: requested.topicId })
+      const willCreate = errorIfMissing(broker, name, mayCreate) === null
+      return check(name) ?? (willCreate ? permissions.check('create', 'topic', name) : null)
+    },
+    (requested, { errorCode }) => ({ name: requestedName(requested), topicId: requested.topicId, errorCode }),
+  )
+  const wantsAll = wantsAllTopics(call)
+  const served = await serve(wantsAll ? {} : { topics: allowed })
+  // In version 0 an empty list means all topics, so drop the result if every topic was denied.
+  const topics = (served.topics ?? [])
+    .filter(({ name }) => (wantsAll ? permissions.mayDescribe(name ?? '') : allowed.length > 0))
+    .map((topic) => ({
+      ...topic,
+      topicAuthorizedOperations:
+        topic.topicAuthorizedOperations && permissions.authorizedOperationBits('topic', topic.name ?? ''),
+    }))
+  const clusterAuthorizedOperations =
+    served.clusterAuthorizedOperations && permissions.authorizedOperationBits('cluster')
+  return { ...served, topics: [...topics, ...denied], clusterAuthorizedOperations }
+}
+
 /**
  * Creates the timer topic if the request names it. A Kafka producer has no other way to get that topic, so this ignores
  * auto.create.topics.enable, and the request's flag.
@@ -77,11 +108,11 @@ function createTimerTopic(broker: BrokerNode, { permissions }: Call, name: strin
 }
 
 /** The requested topic name; null if the topic is requested by id, for which Java sends an empty name. */
-export function requestedName({ name, topicId }: RequestedTopic): string | null {
+function requestedName({ name, topicId }: RequestedTopic): string | null {
   return name === '' && topicId !== NO_UUID ? null : name
 }
 
-export function wantsAllTopics({ request, version }: Pick<Call, 'request' | 'version'>): boolean {
+function wantsAllTopics({ request, version }: Pick<Call, 'request' | 'version'>): boolean {
   return request.topics === null || (version === 0 && request.topics.length === 0)
 }
 
@@ -90,7 +121,7 @@ function listsNodeAsLeader({ topics = [] }: Response, nodeId: number): boolean {
 }
 
 /** The error code to return if the topic is missing; null if it should be auto-created. */
-export function errorIfMissing(broker: BrokerNode, name: string, mayCreate: boolean): number | null {
+function errorIfMissing(broker: BrokerNode, name: string, mayCreate: boolean): number | null {
   if (broker.newestImage.topicIds.has(name)) return KAFKA_ERRORS.LEADER_NOT_AVAILABLE
   // Tools probe for Kafka's internal topics; report those as unknown, not invalid.
   if (isCoordinatorTopic(name) || (!mayCreate && isInternalTopicName(name)))

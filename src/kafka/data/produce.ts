@@ -1,9 +1,7 @@
-// Serves Kafka's Produce. The handler makes the checks that are specific to Kafka's protocol, passes the batches to the broker's produce
-// handler, which native clients use too, and translates the results into Kafka's error codes.
-import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { PartitionAppend } from '../../broker/requests/produce-handler.ts'
 import { PRODUCE_TOPIC_IDS_VERSION, produceApi } from '../../formats/kafka-wire/apis/produce.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import type { WireError } from '../../formats/protocol/error-schema.ts'
 import {
   baseTimestampOf,
   batchSizeOf,
@@ -19,10 +17,13 @@ import {
 import { sequenceOf } from '../../formats/record/batch-sequence.ts'
 import type { RecordError } from '../../formats/record/record-rules.ts'
 import { VltavaError } from '../../model/errors.ts'
+import type { TopicId } from '../../model/ids.ts'
 import { KAFKA_WAIT_MAX_MS, TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
 import { checkTransactionalId } from '../../model/transactions/transaction.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
 import type { KafkaCall, KafkaClientConnection, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS, type KafkaError, toKafkaError } from '../serving/kafka-errors.ts'
+import { type PolicyCall, policy, splitAuthorized } from '../serving/policy.ts'
 import { findTopic } from '../serving/topics.ts'
 import { errorCodeForVersion, transactionVersionOf } from '../serving/transaction-versions.ts'
 import { LeaderHints } from './leader-hints.ts'
@@ -35,13 +36,6 @@ type Call = KafkaCall<typeof produceApi>
 type TopicData = Call['request']['topicData'][number]
 type Response = ResponseOf<typeof produceApi>
 
-interface ProduceContext {
-  readonly broker: BrokerNode
-  readonly call: Call
-  /** Tracks the sequence numbers of this connection's batches, to tell the leader whether a batch follows one that is not appended yet. */
-  readonly sequences: PendingSequences
-}
-
 interface KafkaRecordError {
   readonly batchIndex: number
   readonly batchIndexErrorMessage: string
@@ -51,23 +45,58 @@ interface Append extends PartitionAppend {
   readonly sequenceKey: string
 }
 
-export function addProduceHandler(router: KafkaRouter, broker: BrokerNode): void {
+export function addProduceHandler(router: KafkaRouter): void {
   const byConnection = new WeakMap<KafkaClientConnection, PendingSequences>()
-  router.handle(produceApi, (call) => {
+  router.handle(produceApi, policy(ACTIONS.produce, authorizeProduce), (call) => {
     if (!byConnection.has(call.connection)) byConnection.set(call.connection, new PendingSequences())
-    return produce({ broker, call, sequences: byConnection.get(call.connection)! })
+    return produce(call, byConnection.get(call.connection)!)
   })
 }
 
+async function authorizeProduce({
+  request,
+  version,
+  check,
+  permissions,
+  broker,
+  serve,
+}: PolicyCall<typeof produceApi>): Promise<Response> {
+  const { transactionalId, topicData, acks } = request
+  checkPartitionsCount(topicData.map(({ partitionData }) => partitionData))
+  const transactionDenial = transactionalId
+    ? ACTIONS.writeTransaction.check(permissions, transactionalId)
+    : null
+  // An unknown topic id goes to the handler. That refuses it from the same metadata, and keeps later batches from overtaking this one.
+  const checkById = (topicId: TopicId): WireError | null => {
+    const name = broker.newestImage.topics.get(topicId)?.name
+    return name === undefined || permissions.may('write', 'topic', name) ? null : check({ topicId })
+  }
+  const [allowed, denied] = splitAuthorized(
+    topicData,
+    ({ name, topicId }) =>
+      transactionDenial ?? (version >= PRODUCE_TOPIC_IDS_VERSION ? checkById(topicId) : check(name)),
+    ({ name, topicId, partitionData }, error) => ({
+      name,
+      topicId,
+      partitionResponses: partitionData.map(({ index }) => ({ index, baseOffset: -1, ...error })),
+    }),
+  )
+  const served = await serve({ topicData: allowed })
+  if (denied.length === 0) return served
+  // With acks=0, closing the connection is the only way to report the denial.
+  if (acks === 0) throw new VltavaError('INVALID_REQUEST', 'The rules refused a produce with acks=0.')
+  return { ...served, responses: [...(served.responses ?? []), ...denied] }
+}
+
 /** Submits the batches before the first `await`, so that pipelined requests stay in order. */
-async function produce(context: ProduceContext): Promise<Response | null> {
-  const { broker, call, sequences } = context
+async function produce(call: Call, sequences: PendingSequences): Promise<Response | null> {
+  const { broker } = call
   const { topicData, acks, timeoutMs, transactionalId } = call.request
   checkPartitionsCount(topicData.map(({ partitionData }) => partitionData))
   const appends: Append[] = []
   const plans = topicData.map((topic) =>
     topic.partitionData.map((data) => {
-      const plan = prepareAppend(context, topic, data)
+      const plan = prepareAppend(call, sequences, topic, data)
       if (!('errorCode' in plan)) appends.push(plan)
       return plan
     }),
@@ -129,10 +158,12 @@ function failedAppendResult(error: KafkaError, acks: number): KafkaError & { rea
 }
 
 function prepareAppend(
-  { broker, call, sequences }: ProduceContext,
+  call: Call,
+  sequences: PendingSequences,
   { name, topicId }: TopicData,
   { index, records }: TopicData['partitionData'][number],
 ): Append | KafkaError {
+  const { broker } = call
   const { acks, transactionalId } = call.request
   if (Math.abs(acks) > 1)
     return kafkaError('INVALID_REQUIRED_ACKS', `acks is ${acks}; -1 (all), 0 and 1 are allowed.`)

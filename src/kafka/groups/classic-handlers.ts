@@ -4,7 +4,7 @@
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { JoinRequest, MemberGeneration } from '../../core/groups/classic-group.ts'
-import type {
+import {
   heartbeatApi,
   joinGroupApi,
   leaveGroupApi,
@@ -14,9 +14,12 @@ import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.t
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { MEMBERS_PER_GROUP_MAX, PROTOCOLS_PER_MEMBER_MAX } from '../../model/limits.ts'
-import type { KafkaCall } from '../serving/call.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import { type Policy, perRequestOn } from '../serving/policy.ts'
 import { toGroupError } from './group-errors.ts'
+import { type GroupApi, whenGroupLoaded } from './group-loading.ts'
 import { checkName, newMemberId, sanitizeClientLabel } from './member-names.ts'
 
 /** Errors that need an operator. They are logged because the responses have no error message field. */
@@ -28,113 +31,130 @@ const LOGGED_ERRORS: readonly ErrorName[] = [
   'FENCED_INSTANCE_ID',
 ]
 
-export class ClassicGroupHandlers {
-  readonly #broker: BrokerNode
-  readonly #warnings: RateLimitedLog
+export function addClassicGroupHandlers(router: KafkaRouter, broker: BrokerNode): void {
+  const warnings = new RateLimitedLog(broker.environment)
+  router.handle(
+    joinGroupApi,
+    memberPolicy(),
+    whenGroupLoaded((call) => join(call, warnings)),
+  )
+  router.handle(
+    syncGroupApi,
+    memberPolicy(),
+    whenGroupLoaded((call) => sync(call, warnings)),
+  )
+  router.handle(heartbeatApi, memberPolicy(), heartbeat)
+  router.handle(leaveGroupApi, memberPolicy(), whenGroupLoaded(leave))
+}
 
-  constructor(broker: BrokerNode) {
-    this.#broker = broker
-    this.#warnings = new RateLimitedLog(broker.environment)
-  }
+function memberPolicy<A extends GroupApi>(): Policy<A> {
+  return perRequestOn(ACTIONS.consumeInGroup, ({ groupId }) => groupId)
+}
 
-  async join(call: KafkaCall<typeof joinGroupApi>): Promise<ResponseOf<typeof joinGroupApi>> {
-    const { groups, environment } = this.#broker
-    const { request, clientId, connection } = call
-    const { groupId, protocolType } = request
-    const memberId = request.memberId || newMemberId(request.groupInstanceId ?? clientId, environment.random)
-    try {
-      // NOT_COORDINATOR takes precedence over an invalid request.
-      groups.requireCoordinator(groupId)
-      const joined = await groups.join(groupId, toJoinRequest(call, memberId), connection)
-      return {
-        generationId: joined.generation,
-        protocolType,
-        protocolName: joined.protocol,
-        leader: joined.leaderId,
-        skipAssignment: joined.skipAssignment,
-        memberId,
-        members: joined.members.map((member) => ({
-          memberId: member.memberId,
-          groupInstanceId: member.instanceId,
-          metadata: member.subscription,
-        })),
-      }
-    } catch (error) {
-      this.#log(error, call)
-      const { errorCode } = toGroupError(error)
-      return {
-        errorCode,
-        memberId: errorCode === KAFKA_ERRORS.MEMBER_ID_REQUIRED ? memberId : request.memberId,
-      }
+async function join(
+  call: KafkaCall<typeof joinGroupApi>,
+  warnings: RateLimitedLog,
+): Promise<ResponseOf<typeof joinGroupApi>> {
+  const { groups, environment } = call.broker
+  const { request, clientId, connection } = call
+  const { groupId, protocolType } = request
+  const memberId = request.memberId || newMemberId(request.groupInstanceId ?? clientId, environment.random)
+  try {
+    // NOT_COORDINATOR takes precedence over an invalid request.
+    groups.requireCoordinator(groupId)
+    const joined = await groups.join(groupId, toJoinRequest(call, memberId), connection)
+    return {
+      generationId: joined.generation,
+      protocolType,
+      protocolName: joined.protocol,
+      leader: joined.leaderId,
+      skipAssignment: joined.skipAssignment,
+      memberId,
+      members: joined.members.map((member) => ({
+        memberId: member.memberId,
+        groupInstanceId: member.instanceId,
+        metadata: member.subscription,
+      })),
+    }
+  } catch (error) {
+    logRefusal(warnings, error, call)
+    const { errorCode } = toGroupError(error)
+    return {
+      errorCode,
+      memberId: errorCode === KAFKA_ERRORS.MEMBER_ID_REQUIRED ? memberId : request.memberId,
     }
   }
+}
 
-  async sync(call: KafkaCall<typeof syncGroupApi>): Promise<ResponseOf<typeof syncGroupApi>> {
-    const { groupId, protocolType, protocolName, assignments } = call.request
-    try {
-      checkCount('assignments', assignments, MEMBERS_PER_GROUP_MAX)
-      const { protocol, ...synced } = await this.#broker.groups.sync(groupId, {
-        ...toGeneration(call.request),
-        protocolType,
-        protocol: protocolName,
-        assignments: new Map(
-          assignments.map(({ memberId, assignment }) => [memberId, new Uint8Array(assignment)]),
-        ),
-      })
-      return { ...synced, protocolName: protocol }
-    } catch (error) {
-      this.#log(error, call)
-      return toGroupError(error, { COORDINATOR_LOAD_IN_PROGRESS: 'REBALANCE_IN_PROGRESS' })
-    }
+async function sync(
+  call: KafkaCall<typeof syncGroupApi>,
+  warnings: RateLimitedLog,
+): Promise<ResponseOf<typeof syncGroupApi>> {
+  const { groupId, protocolType, protocolName, assignments } = call.request
+  try {
+    checkCount('assignments', assignments, MEMBERS_PER_GROUP_MAX)
+    const { protocol, ...synced } = await call.broker.groups.sync(groupId, {
+      ...toGeneration(call.request),
+      protocolType,
+      protocol: protocolName,
+      assignments: new Map(
+        assignments.map(({ memberId, assignment }) => [memberId, new Uint8Array(assignment)]),
+      ),
+    })
+    return { ...synced, protocolName: protocol }
+  } catch (error) {
+    logRefusal(warnings, error, call)
+    return toGroupError(error, { COORDINATOR_LOAD_IN_PROGRESS: 'REBALANCE_IN_PROGRESS' })
   }
+}
 
-  async heartbeat({
-    request,
-    connection,
-  }: KafkaCall<typeof heartbeatApi>): Promise<ResponseOf<typeof heartbeatApi>> {
-    const { groupId } = request
-    try {
-      const mustJoin = await this.#broker.groups.classicHeartbeat(groupId, toGeneration(request), connection)
-      return { errorCode: mustJoin ? KAFKA_ERRORS.REBALANCE_IN_PROGRESS : KAFKA_ERRORS.NONE }
-    } catch (error) {
-      return toGroupError(error, { COORDINATOR_LOAD_IN_PROGRESS: 'NONE' })
-    }
+async function heartbeat({
+  broker,
+  request,
+  connection,
+}: KafkaCall<typeof heartbeatApi>): Promise<ResponseOf<typeof heartbeatApi>> {
+  const { groupId } = request
+  try {
+    const mustJoin = await broker.groups.classicHeartbeat(groupId, toGeneration(request), connection)
+    return { errorCode: mustJoin ? KAFKA_ERRORS.REBALANCE_IN_PROGRESS : KAFKA_ERRORS.NONE }
+  } catch (error) {
+    return toGroupError(error, { COORDINATOR_LOAD_IN_PROGRESS: 'NONE' })
   }
+}
 
-  async leave({
-    request,
-    version,
-  }: KafkaCall<typeof leaveGroupApi>): Promise<ResponseOf<typeof leaveGroupApi>> {
-    const { groupId } = request
-    const leaving = version >= 3 ? request.members : [{ memberId: request.memberId, groupInstanceId: null }]
-    try {
-      checkCount('members', leaving, MEMBERS_PER_GROUP_MAX)
-      const names = leaving.map(({ memberId, groupInstanceId }) => ({
-        memberId,
-        instanceId: groupInstanceId,
-      }))
-      const outcomes = await this.#broker.groups.removeMembers(groupId, names)
-      const errors = outcomes.map((error) => (error === null ? {} : toGroupError(error)))
-      return version >= 3
-        ? { members: leaving.map((member, i) => ({ ...member, ...errors[i] })) }
-        : errors[0]!
-    } catch (error) {
-      return toGroupError(error)
-    }
+async function leave({
+  broker,
+  request,
+  version,
+}: KafkaCall<typeof leaveGroupApi>): Promise<ResponseOf<typeof leaveGroupApi>> {
+  const { groupId } = request
+  const leaving = version >= 3 ? request.members : [{ memberId: request.memberId, groupInstanceId: null }]
+  try {
+    checkCount('members', leaving, MEMBERS_PER_GROUP_MAX)
+    const names = leaving.map(({ memberId, groupInstanceId }) => ({
+      memberId,
+      instanceId: groupInstanceId,
+    }))
+    const outcomes = await broker.groups.removeMembers(groupId, names)
+    const errors = outcomes.map((error) => (error === null ? {} : toGroupError(error)))
+    return version >= 3 ? { members: leaving.map((member, i) => ({ ...member, ...errors[i] })) } : errors[0]!
+  } catch (error) {
+    return toGroupError(error)
   }
+}
 
-  #log(
-    error: unknown,
-    { request, clientId, connection }: KafkaCall<typeof joinGroupApi | typeof syncGroupApi>,
-  ): void {
-    if (!(error instanceof VltavaError) || !LOGGED_ERRORS.includes(error.code)) return
-    const member = {
-      groupId: sanitizeClientLabel(request.groupId),
-      clientId: sanitizeClientLabel(clientId),
-      host: connection.host,
-    }
-    this.#warnings.warn('group-member-refused', { ...member, reason: error.message }, error.code)
+function logRefusal(
+  warnings: RateLimitedLog,
+  error: unknown,
+  { request, clientId, connection }: KafkaCall<typeof joinGroupApi | typeof syncGroupApi>,
+): void {
+  if (!(error instanceof VltavaError) || !LOGGED_ERRORS.includes(error.code)) return
+  const member = {
+    groupId: sanitizeClientLabel(request.groupId),
+    clientId: sanitizeClientLabel(clientId),
+    host: connection.host,
   }
+  warnings.warn('group-member-refused', { ...member, reason: error.message }, error.code)
 }
 
 function toJoinRequest(

@@ -1,19 +1,23 @@
 // Serves Kafka's ConsumerGroupHeartbeat (KIP-848). Its request and response omit the fields that have not changed, whereas the group
 // coordinator works with complete ones. So the handler fills in the request from the member's stored state, and leaves an unchanged
 // assignment out of the response.
+
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { toKeys, toPartitionSet } from '../../core/groups/context.ts'
 import { type MemberMetadata, STATIC_LEAVE_EPOCH } from '../../core/groups/group-records.ts'
 import { type HeartbeatResult, type MemberState, ownedPartitionKeys } from '../../core/groups/membership.ts'
 import type { PatternMatches } from '../../core/groups/subscriptions.ts'
-import type { consumerGroupHeartbeatApi } from '../../formats/kafka-wire/apis/consumer-groups.ts'
+import { consumerGroupHeartbeatApi } from '../../formats/kafka-wire/apis/consumer-groups.ts'
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ASSIGNORS, type AssignorName } from '../../model/group-names.ts'
 import type { TopicName } from '../../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
-import type { KafkaCall } from '../serving/call.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
+import { type Policy, policy, toErrorFields } from '../serving/policy.ts'
 import { toGroupError } from './group-errors.ts'
+import { checkDescribable, whenGroupLoaded } from './group-loading.ts'
 import { checkName, newMemberId, sanitizeClientLabel } from './member-names.ts'
 import { TopicPatterns } from './topic-patterns.ts'
 
@@ -22,7 +26,25 @@ type Api = typeof consumerGroupHeartbeatApi
 /** The broker cannot push assignments to Kafka clients, so they heartbeat at this interval until reconciled. */
 const RECONCILING_HEARTBEAT_MS = 250
 
-export class ConsumerHeartbeats {
+export function addConsumerHeartbeatHandler(router: KafkaRouter, broker: BrokerNode): void {
+  const heartbeats = new ConsumerHeartbeats(broker)
+  router.handle(
+    consumerGroupHeartbeatApi,
+    heartbeatPolicy,
+    whenGroupLoaded((call) => heartbeats.handle(call)),
+  )
+}
+
+/** The handler itself filters the topics that a subscription pattern matches. */
+const heartbeatPolicy: Policy<Api> = policy(
+  ACTIONS.consumeInGroup,
+  ({ request, check, permissions, serve }) => {
+    const denial = check(request.groupId) ?? checkDescribable(permissions, request.subscribedTopicNames ?? [])
+    return denial === null ? serve() : toErrorFields(denial)
+  },
+)
+
+class ConsumerHeartbeats {
   readonly #broker: BrokerNode
   readonly #topicPatterns = new TopicPatterns()
 

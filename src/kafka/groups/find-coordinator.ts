@@ -1,21 +1,46 @@
 // Serves Kafka's FindCoordinator, for groups and for transactional ids. It creates the coordinators' internal topic on first use.
+
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { FoundCoordinator } from '../../broker/cluster/coordinator-topic.ts'
-import type { findCoordinatorApi } from '../../formats/kafka-wire/apis/classic-groups.ts'
+import { findCoordinatorApi } from '../../formats/kafka-wire/apis/classic-groups.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkTransactionalId } from '../../model/transactions/transaction.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
 import { kafkaBroker } from '../serving/brokers.ts'
-import type { KafkaCall } from '../serving/call.ts'
+import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
+import { type Policy, policy, splitAuthorized } from '../serving/policy.ts'
 import { toGroupError } from './group-errors.ts'
 
-export const GROUP_KEY_TYPE = 0
+const GROUP_KEY_TYPE = 0
 const TRANSACTION_KEY_TYPE = 1
+const NO_NODE = { nodeId: -1, port: -1 } as const
 
-export async function findCoordinator(
-  broker: BrokerNode,
-  { request, version, connection }: KafkaCall<typeof findCoordinatorApi>,
-): Promise<ResponseOf<typeof findCoordinatorApi>> {
+export function addFindCoordinatorHandler(router: KafkaRouter): void {
+  router.handle(findCoordinatorApi, findCoordinatorPolicy, findCoordinator)
+}
+
+const findCoordinatorPolicy: Policy<typeof findCoordinatorApi> = policy(
+  ACTIONS.findCoordinator,
+  async ({ request, version, check, permissions, serve }) => {
+    const isGroup = request.keyType === GROUP_KEY_TYPE
+    const [coordinatorKeys, denied] = splitAuthorized(
+      version < 4 ? [request.key] : new Set(request.coordinatorKeys),
+      (key) => (isGroup ? check(key) : ACTIONS.findTransactionCoordinator.check(permissions, key)),
+      (key, error) => ({ key, ...NO_NODE, ...error }),
+    )
+    if (version < 4) return denied[0] ?? (await serve())
+    const { coordinators = [] } = await serve({ coordinatorKeys })
+    return { coordinators: [...coordinators, ...denied] }
+  },
+)
+
+export async function findCoordinator({
+  broker,
+  request,
+  version,
+  connection,
+}: KafkaCall<typeof findCoordinatorApi>): Promise<ResponseOf<typeof findCoordinatorApi>> {
   const find = async (key: string): Promise<ResponseOf<typeof findCoordinatorApi>> => {
     try {
       const found = await findByKey(broker, request.keyType, key)
@@ -31,8 +56,7 @@ export async function findCoordinator(
     } catch (error) {
       // Retriable: the internal topic can be created once enough brokers have started.
       return {
-        nodeId: -1,
-        port: -1,
+        ...NO_NODE,
         ...toGroupError(error, { INVALID_REPLICATION_FACTOR: 'COORDINATOR_NOT_AVAILABLE' }),
       }
     }

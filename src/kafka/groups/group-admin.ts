@@ -1,13 +1,10 @@
-// Serves Kafka's ListGroups, DescribeGroups, ConsumerGroupDescribe and DeleteGroups. The groups of Vltava's own clients appear to Kafka's
-// clients as groups of the consumer protocol (KIP-848).
-import type { BrokerNode } from '../../broker/broker-node.ts'
 import { type ClassicGroup, CONSUMER_PROTOCOL_TYPE } from '../../core/groups/classic-group.ts'
 import { type TopicCatalog, toAssignedTopics } from '../../core/groups/context.ts'
 import type { Group } from '../../core/groups/group.ts'
 import type { AssignedTopic } from '../../core/groups/group-views.ts'
-import type { consumerGroupDescribeApi } from '../../formats/kafka-wire/apis/consumer-groups.ts'
+import { consumerGroupDescribeApi } from '../../formats/kafka-wire/apis/consumer-groups.ts'
 import { encodeAssignment, encodeSubscription } from '../../formats/kafka-wire/apis/consumer-protocol.ts'
-import type {
+import {
   deleteGroupsApi,
   describeGroupsApi,
   listGroupsApi,
@@ -15,9 +12,12 @@ import type {
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { KafkaCall } from '../serving/call.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
+import { type Policy, policy } from '../serving/policy.ts'
 import { ALL_OPERATIONS } from '../serving/topics.ts'
 import { toGroupError } from './group-errors.ts'
+import { splitAuthorizedGroups, whenGroupsLoaded, withAuthorizedOperations } from './group-loading.ts'
 
 type ClassicGroupDescription = NonNullable<ResponseOf<typeof describeGroupsApi>['groups']>[number]
 type ConsumerGroupDescription = NonNullable<ResponseOf<typeof consumerGroupDescribeApi>['groups']>[number]
@@ -32,10 +32,40 @@ export const KAFKA_GROUP_STATE_NAMES = {
 const CONSUMER_MEMBER_TYPE = 1
 const NO_SUCH_GROUP_ERRORS: readonly ErrorName[] = ['GROUP_ID_NOT_FOUND', 'INVALID_GROUP_ID']
 
-export async function listGroups(
-  { groups }: BrokerNode,
-  { request }: KafkaCall<typeof listGroupsApi>,
-): Promise<ResponseOf<typeof listGroupsApi>> {
+export function addGroupAdminHandlers(router: KafkaRouter): void {
+  router.handle(listGroupsApi, listGroupsPolicy, listGroups)
+  router.handle(
+    describeGroupsApi,
+    describeGroupsPolicy,
+    whenGroupsLoaded(({ request }) => request.groups, describeGroups),
+  )
+  router.handle(
+    consumerGroupDescribeApi,
+    consumerGroupDescribePolicy,
+    whenGroupsLoaded(({ request }) => request.groupIds, describeConsumerGroups),
+  )
+  router.handle(
+    deleteGroupsApi,
+    deleteGroupsPolicy,
+    whenGroupsLoaded(({ request }) => request.groupsNames, deleteGroups),
+  )
+}
+
+const listGroupsPolicy: Policy<typeof listGroupsApi> = policy(
+  ACTIONS.anyone,
+  async ({ permissions, serve }) => {
+    const served = await serve()
+    return {
+      ...served,
+      groups: served.groups?.filter(({ groupId = '' }) => permissions.mayListGroup(groupId)),
+    }
+  },
+)
+
+async function listGroups({
+  broker: { groups },
+  request,
+}: KafkaCall<typeof listGroupsApi>): Promise<ResponseOf<typeof listGroupsApi>> {
   const hasState = nameFilter(request.statesFilter)
   const hasType = nameFilter(request.typesFilter)
   try {
@@ -48,10 +78,22 @@ export async function listGroups(
   }
 }
 
-export async function describeGroups(
-  { groups }: BrokerNode,
-  { request, version, permissions }: KafkaCall<typeof describeGroupsApi>,
-): Promise<ResponseOf<typeof describeGroupsApi>> {
+/** As in Kafka, classic members' metadata is not filtered, although it contains topic names. */
+const describeGroupsPolicy: Policy<typeof describeGroupsApi> = policy(
+  ACTIONS.describeGroup,
+  async ({ request, check, permissions, serve }) => {
+    const [allowed, denied] = splitAuthorizedGroups(request.groups, check)
+    const { groups = [] } = await serve({ groups: allowed })
+    return { groups: [...groups.map((group) => withAuthorizedOperations(group, permissions)), ...denied] }
+  },
+)
+
+async function describeGroups({
+  broker: { groups },
+  request,
+  version,
+  permissions,
+}: KafkaCall<typeof describeGroupsApi>): Promise<ResponseOf<typeof describeGroupsApi>> {
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
   const isVisible = (topic: string): boolean => permissions.mayDescribe(topic)
   const describe = (group: Group, catalog: TopicCatalog): ClassicGroupDescription => {
@@ -80,10 +122,33 @@ export async function describeGroups(
   return { groups: await mapDistinctGroups(request.groups, describeOrDead) }
 }
 
-export async function describeConsumerGroups(
-  { groups }: BrokerNode,
-  { request }: KafkaCall<typeof consumerGroupDescribeApi>,
-): Promise<ResponseOf<typeof consumerGroupDescribeApi>> {
+const consumerGroupDescribePolicy: Policy<typeof consumerGroupDescribeApi> = policy(
+  ACTIONS.describeGroup,
+  async ({ request, check, permissions, serve }) => {
+    const [groupIds, denied] = splitAuthorizedGroups(request.groupIds, check)
+    const { groups = [] } = await serve({ groupIds })
+    const isVisible = (name = ''): boolean => permissions.mayDescribe(name)
+    const visible = groups.map((group) => ({
+      ...withAuthorizedOperations(group, permissions),
+      members: group.members?.map(({ assignment, targetAssignment, ...member }) => ({
+        ...member,
+        subscribedTopicNames: member.subscribedTopicNames?.filter(isVisible),
+        assignment: {
+          topicPartitions: assignment?.topicPartitions?.filter(({ topicName }) => isVisible(topicName)),
+        },
+        targetAssignment: {
+          topicPartitions: targetAssignment?.topicPartitions?.filter(({ topicName }) => isVisible(topicName)),
+        },
+      })),
+    }))
+    return { groups: [...visible, ...denied] }
+  },
+)
+
+async function describeConsumerGroups({
+  broker: { groups },
+  request,
+}: KafkaCall<typeof consumerGroupDescribeApi>): Promise<ResponseOf<typeof consumerGroupDescribeApi>> {
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
   const describe = (group: Group, catalog: TopicCatalog): ConsumerGroupDescription => ({
     ...toConsumerGroupDescription(group.requireExists(), catalog),
@@ -94,10 +159,19 @@ export async function describeConsumerGroups(
   }
 }
 
-export async function deleteGroups(
-  { groups }: BrokerNode,
-  { request }: KafkaCall<typeof deleteGroupsApi>,
-): Promise<ResponseOf<typeof deleteGroupsApi>> {
+const deleteGroupsPolicy: Policy<typeof deleteGroupsApi> = policy(
+  ACTIONS.deleteGroup,
+  async ({ request, check, serve }) => {
+    const [groupsNames, denied] = splitAuthorizedGroups(request.groupsNames, check)
+    const { results = [] } = await serve({ groupsNames })
+    return { results: [...results, ...denied] }
+  },
+)
+
+async function deleteGroups({
+  broker: { groups },
+  request,
+}: KafkaCall<typeof deleteGroupsApi>): Promise<ResponseOf<typeof deleteGroupsApi>> {
   return {
     results: await mapDistinctGroups(request.groupsNames, (groupId) =>
       groups.delete(groupId).then(() => ({})),

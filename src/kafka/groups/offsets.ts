@@ -1,4 +1,5 @@
 // Serves Kafka's requests about committed offsets at the group coordinator: OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete.
+
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { CommittedOffsets } from '../../core/groups/committed-offsets.ts'
 import type { PartitionSet, TopicCatalog } from '../../core/groups/context.ts'
@@ -6,9 +7,9 @@ import type { CommitResults, OffsetToCommit } from '../../core/groups/group.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import {
   OFFSET_TOPIC_IDS_VERSION,
-  type offsetCommitApi,
-  type offsetDeleteApi,
-  type offsetFetchApi,
+  offsetCommitApi,
+  offsetDeleteApi,
+  offsetFetchApi,
 } from '../../formats/kafka-wire/apis/group-offsets.ts'
 import {
   TXN_OFFSET_TOPIC_IDS_VERSION,
@@ -17,12 +18,23 @@ import {
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSET_METADATA_MAX_CHARACTERS, PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import type { KafkaCall } from '../serving/call.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import type { Permissions } from '../../security/acl/permissions.ts'
+import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import {
+  type Policy,
+  type PolicyCall,
+  partitionErrors,
+  policy,
+  splitAuthorized,
+  toErrorFields,
+} from '../serving/policy.ts'
 import { checkProducerIdentity } from '../serving/producer-identity.ts'
 import { findTopic } from '../serving/topics.ts'
 import { errorCodeForVersion, transactionVersionOf } from '../serving/transaction-versions.ts'
 import { toGroupError } from './group-errors.ts'
+import { splitAuthorizedGroups, whenGroupLoaded, whenGroupsLoaded } from './group-loading.ts'
 
 /** The first version of OffsetFetch that returns leader epochs. */
 const FETCH_LEADER_EPOCH_VERSION = 5
@@ -46,6 +58,10 @@ interface TopicOffsets {
   readonly partitions: readonly PartitionOffset[]
 }
 
+type OffsetFetchTopics = NonNullable<
+  NonNullable<ResponseOf<typeof offsetFetchApi>['groups']>[number]['topics']
+>
+
 type PartitionOffset = NonNullable<
   NonNullable<ResponseOf<typeof offsetFetchApi>['topics']>[number]['partitions']
 >[number]
@@ -57,10 +73,46 @@ interface CommitVariant {
   readonly errorCodeFor: (error: unknown) => number
 }
 
-export function commitOffsets(
-  broker: BrokerNode,
-  { request, version }: KafkaCall<typeof offsetCommitApi>,
-): Promise<ResponseOf<typeof offsetCommitApi>> {
+export function addOffsetHandlers(router: KafkaRouter): void {
+  router.handle(offsetCommitApi, offsetCommitPolicy, whenGroupLoaded(commitOffsets))
+  router.handle(txnOffsetCommitApi, txnOffsetCommitPolicy, whenGroupLoaded(commitOffsetsInTransaction))
+  router.handle(
+    offsetFetchApi,
+    policy(ACTIONS.fetchOffsets, authorizeOffsetFetch),
+    whenGroupsLoaded(
+      ({ request, version }) =>
+        version < 8 ? [request.groupId] : request.groups.map(({ groupId }) => groupId),
+      fetchOffsets,
+    ),
+  )
+  router.handle(offsetDeleteApi, offsetDeletePolicy, whenGroupLoaded(deleteOffsets))
+}
+
+const offsetCommitPolicy: Policy<typeof offsetCommitApi> = policy(
+  ACTIONS.consumeInGroup,
+  async ({ request, version, check, permissions, serve }) => {
+    const deny = (topic: (typeof request.topics)[number], error: { readonly errorCode: number }) => ({
+      ...partitionErrors(topic, error),
+      topicId: topic.topicId,
+    })
+    const denial = check(request.groupId)
+    if (denial !== null) return { topics: request.topics.map((topic) => deny(topic, toErrorFields(denial))) }
+    const [allowed, denied] = splitAuthorized(
+      request.topics,
+      ({ name, topicId }) =>
+        ACTIONS.readTopic.check(permissions, version >= OFFSET_TOPIC_IDS_VERSION ? { topicId } : name),
+      deny,
+    )
+    const { topics = [] } = await serve({ topics: allowed })
+    return { topics: [...topics, ...denied] }
+  },
+)
+
+function commitOffsets({
+  broker,
+  request,
+  version,
+}: KafkaCall<typeof offsetCommitApi>): Promise<ResponseOf<typeof offsetCommitApi>> {
   const { groupId, memberId, groupInstanceId: instanceId, generationIdOrMemberEpoch: memberEpoch } = request
   const isById = version >= OFFSET_TOPIC_IDS_VERSION
   const stale = version >= 9 ? 'STALE_MEMBER_EPOCH' : 'ILLEGAL_GENERATION'
@@ -81,10 +133,29 @@ export function commitOffsets(
   })
 }
 
-export function commitOffsetsInTransaction(
-  broker: BrokerNode,
-  { request, version }: KafkaCall<typeof txnOffsetCommitApi>,
-): Promise<ResponseOf<typeof txnOffsetCommitApi>> {
+const txnOffsetCommitPolicy: Policy<typeof txnOffsetCommitApi> = policy(
+  ACTIONS.writeTransaction,
+  async ({ request, version, check, permissions, serve }) => {
+    const denial =
+      check(request.transactionalId) ?? ACTIONS.consumeInGroup.check(permissions, request.groupId)
+    const [allowed, denied] = splitAuthorized(
+      request.topics,
+      ({ name, topicId }) =>
+        denial ??
+        ACTIONS.readTopic.check(permissions, version >= TXN_OFFSET_TOPIC_IDS_VERSION ? { topicId } : name),
+      (topic, error) => ({ ...partitionErrors(topic, error), topicId: topic.topicId }),
+    )
+    if (allowed.length === 0) return { topics: denied }
+    const { topics = [] } = await serve({ topics: allowed })
+    return { topics: [...topics, ...denied] }
+  },
+)
+
+function commitOffsetsInTransaction({
+  broker,
+  request,
+  version,
+}: KafkaCall<typeof txnOffsetCommitApi>): Promise<ResponseOf<typeof txnOffsetCommitApi>> {
   const { groupId, memberId, groupInstanceId: instanceId } = request
   const isById = version >= TXN_OFFSET_TOPIC_IDS_VERSION
   const memberEpoch = Math.max(-1, request.generationIdOrMemberEpoch)
@@ -158,10 +229,66 @@ async function storeOffsets(
   return { topics }
 }
 
-export async function fetchOffsets(
-  { groups, image }: BrokerNode,
-  { request, version }: KafkaCall<typeof offsetFetchApi>,
-): Promise<ResponseOf<typeof offsetFetchApi>> {
+async function authorizeOffsetFetch({
+  request,
+  version,
+  check,
+  permissions,
+  serve,
+}: PolicyCall<typeof offsetFetchApi, string>): Promise<ResponseOf<typeof offsetFetchApi>> {
+  if (version < 8) {
+    const denial = check(request.groupId)
+    if (denial === null) {
+      const served = await serve()
+      return {
+        ...served,
+        topics: visibleOffsets(permissions, served.topics, { version, isAll: request.topics === null }),
+      }
+    }
+    // Version 1 has only per-partition error codes.
+    const topics = request.topics?.map(({ name, partitionIndexes }) => ({
+      name,
+      partitions: offsetErrors(partitionIndexes, denial.code),
+    }))
+    return { errorCode: denial.code, topics: version < 2 ? topics : [] }
+  }
+  const requested = new Map(request.groups.map((group) => [group.groupId, group]))
+  const [allowed, denied] = splitAuthorizedGroups([...requested.keys()], check)
+  const { groups = [] } = await serve({ groups: allowed.map((groupId) => requested.get(groupId)!) })
+  const visible = groups.map((group) => ({
+    ...group,
+    topics: visibleOffsets(permissions, group.topics, {
+      version,
+      isAll: requested.get(group.groupId!)!.topics === null,
+    }),
+  }))
+  return { groups: [...visible, ...denied] }
+}
+
+/** An unauthorized topic is omitted if all topics were requested, and gets an error if it was named. */
+function visibleOffsets(
+  permissions: Permissions,
+  served: OffsetFetchTopics | undefined,
+  { version, isAll }: { readonly version: number; readonly isAll: boolean },
+): OffsetFetchTopics | undefined {
+  if (isAll) return served?.filter(({ name = '' }) => permissions.mayDescribe(name))
+  return served?.map((topic) => {
+    const { name = '', topicId = '', partitions = [] } = topic
+    const denial = ACTIONS.describeTopic.check(
+      permissions,
+      version >= OFFSET_TOPIC_IDS_VERSION ? { topicId } : name,
+    )
+    if (denial === null) return topic
+    const indexes = partitions.map(({ partitionIndex = 0 }) => partitionIndex)
+    return { ...topic, partitions: offsetErrors(indexes, denial.code) }
+  })
+}
+
+async function fetchOffsets({
+  broker: { groups, image },
+  request,
+  version,
+}: KafkaCall<typeof offsetFetchApi>): Promise<ResponseOf<typeof offsetFetchApi>> {
   const isById = version >= OFFSET_TOPIC_IDS_VERSION
   const fetchGroup = async ({
     groupId,
@@ -282,7 +409,7 @@ function partitionOffsets(
   })
 }
 
-export function offsetErrors(indexes: Iterable<number>, errorCode: number): PartitionOffset[] {
+function offsetErrors(indexes: Iterable<number>, errorCode: number): PartitionOffset[] {
   return Array.from(indexes, (partitionIndex) => ({
     partitionIndex,
     committedOffset: -1,
@@ -291,10 +418,25 @@ export function offsetErrors(indexes: Iterable<number>, errorCode: number): Part
   }))
 }
 
-export async function deleteOffsets(
-  broker: BrokerNode,
-  { request: { groupId, topics } }: KafkaCall<typeof offsetDeleteApi>,
-): Promise<ResponseOf<typeof offsetDeleteApi>> {
+const offsetDeletePolicy: Policy<typeof offsetDeleteApi> = policy(
+  ACTIONS.deleteGroup,
+  async ({ request, check, permissions, serve }) => {
+    const denial = check(request.groupId)
+    if (denial !== null) return toErrorFields(denial)
+    const [topics, denied] = splitAuthorized(
+      request.topics,
+      ({ name }) => permissions.check('read', 'topic', name),
+      partitionErrors,
+    )
+    const served = await serve({ topics })
+    return { ...served, topics: [...(served.topics ?? []), ...denied] }
+  },
+)
+
+async function deleteOffsets({
+  broker,
+  request: { groupId, topics },
+}: KafkaCall<typeof offsetDeleteApi>): Promise<ResponseOf<typeof offsetDeleteApi>> {
   const targets = topics.flatMap(({ name, partitions }) =>
     partitions.map(({ partitionIndex }) => ({ topic: name, partition: partitionIndex })),
   )

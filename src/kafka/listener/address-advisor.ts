@@ -27,7 +27,7 @@ export const REPEAT_WARNING_MS = 600_000
  */
 const BOOTSTRAP_API_KEYS: ReadonlySet<number> = new Set([3, 10, 17, 18, 22, 36, 60, 71, 72])
 
-export interface ObservedClient {
+interface ObservedClient {
   /** The client's canonical IP address. */
   readonly ip: string
   /** The canonical address and the port at which the connection arrived. */

@@ -1,10 +1,13 @@
 // Routes a Kafka request by its API key: decodes it, passes it through the quotas and the ACLs to its handler, and encodes the response.
+
 import { assert } from '../../base/assert.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { apiVersionsApi } from '../../formats/kafka-wire/apis/metadata.ts'
 import type { KafkaApi } from '../../formats/kafka-wire/codec/api.ts'
 import { decodeRequest, decodeRequestHeader, encodeResponse } from '../../formats/kafka-wire/codec/frame.ts'
+import type { QuotaClass } from '../../io/net/router.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { KafkaAuthorization } from '../policies/kafka-authorization.ts'
+import { UNRESTRICTED } from '../../security/acl/permissions.ts'
 import type {
   IncomingCallHandler,
   KafkaClientConnection,
@@ -12,15 +15,23 @@ import type {
   KafkaRouter,
 } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import type { Policy } from '../serving/policy.ts'
 import type { KafkaThrottler } from './kafka-throttler.ts'
 
+interface Route {
+  readonly api: KafkaApi
+  readonly quota: QuotaClass
+  readonly handler: IncomingCallHandler
+}
+
 export class Dispatcher implements KafkaRouter {
-  readonly #routes = new Map<number, { readonly api: KafkaApi; readonly handler: IncomingCallHandler }>()
-  readonly #authorization: KafkaAuthorization
+  readonly #routes = new Map<number, Route>()
+  readonly #broker: BrokerNode
   readonly #throttler: KafkaThrottler | undefined
 
-  constructor(authorization: KafkaAuthorization, throttler?: KafkaThrottler) {
-    this.#authorization = authorization
+  /** Without a throttler, no quotas apply. */
+  constructor(broker: BrokerNode, throttler?: KafkaThrottler) {
+    this.#broker = broker
     this.#throttler = throttler
   }
 
@@ -28,12 +39,26 @@ export class Dispatcher implements KafkaRouter {
     return [...this.#routes.values()].map(({ api }) => api)
   }
 
-  handle<A extends KafkaApi>(api: A, handler: KafkaHandler<A>): void {
+  handle<A extends KafkaApi>(api: A, policy: Policy<NoInfer<A>>, handler: KafkaHandler<A>): void
+  handle(api: KafkaApi, { action, authorize }: Policy<KafkaApi>, handler: KafkaHandler<KafkaApi>): void {
     assert(!this.#routes.has(api.key), `Kafka's API ${api.name} has a handler already`)
-    this.#routes.set(api.key, {
-      api,
-      handler: this.#authorization(api, handler as unknown as KafkaHandler<KafkaApi>),
-    })
+    const { authorizer } = this.#broker.guard
+    const authorized: IncomingCallHandler = (call) => {
+      const { broker, request, version, connection } = call
+      if (!authorizer.needsAuthorization(connection.login))
+        return handler({ ...call, permissions: UNRESTRICTED })
+      const permissions = authorizer.permissionsFor(connection, 'kafka', api.name)
+      return authorize({
+        request,
+        version,
+        check: (target) => action.check(permissions, target),
+        permissions,
+        broker,
+        serve: (changes) =>
+          handler({ ...call, permissions, request: { ...(request as object), ...changes } }),
+      })
+    }
+    this.#routes.set(api.key, { api, quota: action.quota, handler: authorized })
   }
 
   /**
@@ -49,7 +74,7 @@ export class Dispatcher implements KafkaRouter {
         'UNSUPPORTED_VERSION',
         `The API with key ${apiKey} is not served; ApiVersions lists the others.`,
       )
-    const { api, handler } = route
+    const { api, quota, handler } = route
     if (version < api.minVersion || version > api.maxVersion) {
       const detail = `${api.name} version ${version} is not served; ${api.minVersion} to ${api.maxVersion} are.`
       if (apiKey !== apiVersionsApi.key) throw new VltavaError('UNSUPPORTED_VERSION', detail)
@@ -58,11 +83,11 @@ export class Dispatcher implements KafkaRouter {
       return Promise.resolve(encodeResponse(apiVersionsApi, 0, correlationId, unsupported))
     }
     const request = decodeRequest(api, header, frame)
-    const call = { request, version, clientId: header.clientId, connection }
+    const call = { broker: this.#broker, request, version, clientId: header.clientId, connection }
     const result =
       this.#throttler === undefined
         ? handler(call)
-        : this.#throttler.serve({ api, call, handler, sizeBytes: frame.length })
+        : this.#throttler.serve({ quota, call, handler, sizeBytes: frame.length })
     return Promise.resolve(result).then((response) =>
       response === null ? [] : encodeResponse(api, version, correlationId, response),
     )

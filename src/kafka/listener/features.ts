@@ -3,7 +3,7 @@ import type { apiVersionsApi } from '../../formats/kafka-wire/apis/metadata.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
 
-export const FEATURE_LEVELS: Readonly<Record<string, number>> = {
+const FEATURE_LEVELS: Readonly<Record<string, number>> = {
   // 4.0-IV3, the level of the first release of Kafka that has the features below. All tools since then know its name.
   'metadata.version': 25,
   // The consumer group protocol of KIP-848.

@@ -31,7 +31,7 @@ import type { Dispatcher } from './dispatch.ts'
 /** Non-produce requests below this size bypass the node's request memory limit, so that consumers never wait for memory. */
 const MEMORY_LIMITED_REQUEST_MIN_BYTES = 4 * 1024
 
-export interface KafkaConnectionOptions {
+interface KafkaConnectionOptions {
   readonly clock: Clock
   readonly dispatch: Pick<Dispatcher, 'serve'>
   readonly brokerAddress: KafkaAddress

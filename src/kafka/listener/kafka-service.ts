@@ -7,11 +7,36 @@ import type { FrameStream } from '../../io/net/frame-stream.ts'
 import type { KafkaAddress } from '../../model/kafka-address.ts'
 import type { ClientListener } from '../../model/listeners/advertised-listeners.ts'
 import { remoteIp } from '../../security/common/remote-ip.ts'
+import { addAclHandlers } from '../admin/acls.ts'
+import { addClusterHandlers } from '../admin/cluster.ts'
+import { addConfigHandlers } from '../admin/configs.ts'
+import { addLogHandlers } from '../admin/logs.ts'
+import { addQuotaHandlers } from '../admin/quotas.ts'
+import { addReplicaHandlers } from '../admin/replicas.ts'
+import { addTopicHandlers } from '../admin/topics.ts'
+import { addUserHandlers } from '../admin/users.ts'
+import { addFetchHandler } from '../data/fetch.ts'
+import { addLogOffsetHandlers } from '../data/log-offsets.ts'
+import { addMetadataHandler } from '../data/metadata.ts'
+import { addProduceHandler } from '../data/produce.ts'
+import { addClassicGroupHandlers } from '../groups/classic-handlers.ts'
+import { addConsumerHeartbeatHandler } from '../groups/consumer-heartbeats.ts'
+import { addFindCoordinatorHandler } from '../groups/find-coordinator.ts'
+import { addGroupAdminHandlers } from '../groups/group-admin.ts'
+import { addOffsetHandlers } from '../groups/offsets.ts'
+import { addShareAcknowledgeHandler } from '../share/share-acknowledge.ts'
+import { addShareFetchHandler } from '../share/share-fetch.ts'
+import { addShareGroupHandlers } from '../share/share-group-admin.ts'
+import { ShareSessionCache } from '../share/share-session-cache.ts'
+import { addDescribeTransactionHandlers } from '../transactions/describe-transactions.ts'
+import { addProducerHandlers } from '../transactions/producer-requests.ts'
+import { addWriteTxnMarkersHandler } from '../transactions/write-txn-markers.ts'
 import { AddressAdvisor, isArrival } from './address-advisor.ts'
-import { allHandlers } from './all-handlers.ts'
+import { addApiVersionsHandler } from './api-versions.ts'
 import type { CloseReason } from './close-reasons.ts'
-import type { Dispatcher } from './dispatch.ts'
+import { Dispatcher } from './dispatch.ts'
 import { KafkaConnection } from './kafka-connection.ts'
+import { KafkaThrottler } from './kafka-throttler.ts'
 import { SaslAuthenticator } from './sasl-authenticator.ts'
 
 /** How long a new connection is held while the broker starts, because kcat gives up on a closed one. */
@@ -100,4 +125,38 @@ export class KafkaService {
     this.#acceptPollSleep.stop()
     this.#addressAdvisor.stop()
   }
+}
+
+function allHandlers(broker: BrokerNode): Dispatcher {
+  const router = new Dispatcher(broker, new KafkaThrottler(broker.guard.quotas))
+  addApiVersionsHandler(router)
+  addMetadataHandler(router, broker)
+  addProduceHandler(router)
+  addFetchHandler(router, broker)
+  addLogOffsetHandlers(router)
+
+  addTopicHandlers(router)
+  addConfigHandlers(router, broker)
+  addReplicaHandlers(router)
+  addLogHandlers(router)
+  addClusterHandlers(router)
+  addAclHandlers(router)
+  addQuotaHandlers(router)
+  addUserHandlers(router)
+
+  addFindCoordinatorHandler(router)
+  addClassicGroupHandlers(router, broker)
+  addConsumerHeartbeatHandler(router, broker)
+  addOffsetHandlers(router)
+  addGroupAdminHandlers(router)
+
+  const shareSessions = new ShareSessionCache(broker)
+  addShareFetchHandler(router, shareSessions)
+  addShareAcknowledgeHandler(router, shareSessions)
+  addShareGroupHandlers(router)
+
+  addProducerHandlers(router, broker)
+  addDescribeTransactionHandlers(router)
+  addWriteTxnMarkersHandler(router, broker)
+  return router
 }

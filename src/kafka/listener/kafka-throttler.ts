@@ -4,13 +4,13 @@
 
 import type { fetchApi } from '../../formats/kafka-wire/apis/fetch.ts'
 import type { produceApi } from '../../formats/kafka-wire/apis/produce.ts'
-import type { KafkaApi, RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import type { QuotaClass } from '../../io/net/router.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { THROTTLE_MAX_MS, THROTTLE_QUEUE_MIN_BYTES } from '../../model/limits.ts'
 import { type QuotaAccount, quotaUsage } from '../../security/quotas/account.ts'
 import { DelayQueue } from '../../security/quotas/delayed-requests.ts'
 import { maxDelayMs, type QuotaManager } from '../../security/quotas/quota-manager.ts'
-import { kafkaQuotaClass } from '../policies/kafka-authorization.ts'
 import type { IncomingCall, IncomingCallHandler, KafkaClientConnection } from '../serving/call.ts'
 
 /** Fetch throttle times are short, because some clients also delay heartbeats that share the connection. */
@@ -18,8 +18,8 @@ const FETCH_THROTTLE_MAX_MS = 2_000
 
 type Response = ReturnType<IncomingCallHandler>
 
-export interface ThrottledCall {
-  readonly api: KafkaApi
+interface ThrottledCall {
+  readonly quota: QuotaClass
   readonly call: IncomingCall
   readonly handler: IncomingCallHandler
   readonly sizeBytes: number
@@ -40,10 +40,9 @@ export class KafkaThrottler {
 
   /** Calls the handler, synchronously unless over quota. Throws SERVER_BUSY if the request cannot be delayed. */
   serve(throttled: ThrottledCall): Response {
-    const { api, call, handler } = throttled
+    const { quota, call, handler } = throttled
     if (!this.#quotas.isOn) return handler(call)
     const { account, queue } = this.#clientState(call)
-    const quota = kafkaQuotaClass(api)
     const usage = quotaUsage(quota)
     if (!this.#quotas.delayedRequests.mustWait(queue, account, usage))
       return serveAndCharge(throttled, account, 0)
@@ -104,11 +103,10 @@ export class KafkaThrottler {
  * Runs the handler, charges the client's quotas, and sets the response's throttle time. The class `priority`, as of heartbeats, gets none.
  */
 async function serveAndCharge(
-  { api, call, handler, sizeBytes }: ThrottledCall,
+  { quota, call, handler, sizeBytes }: ThrottledCall,
   account: QuotaAccount,
   waitedMs: number,
 ): Promise<unknown> {
-  const quota = kafkaQuotaClass(api)
   const response = await account.runAndChargeRequest(quota, call.request, sizeBytes, waitedMs, (request) =>
     handler({ ...call, request }),
   )
@@ -123,7 +121,7 @@ async function serveAndCharge(
  * runs.
  */
 function serveOverQuota(throttled: ThrottledCall, account: QuotaAccount): Response {
-  if (kafkaQuotaClass(throttled.api) !== 'fetch') return serveAndCharge(throttled, account, 0)
+  if (throttled.quota !== 'fetch') return serveAndCharge(throttled, account, 0)
   // The handler reads nothing, but a fetch session must see the request: franz-go never again uses sessions after losing one here.
   const response = throttled.handler({ ...throttled.call, isThrottled: true })
   // The Java client accepts an empty fetch response only with a throttle time. Report half the real throttle time, so that the

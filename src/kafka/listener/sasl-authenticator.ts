@@ -1,6 +1,7 @@
 // Sits between a Kafka client's connection and the request handlers, and allows only ApiVersions and SASL until the client is *admitted*:
 // authenticated, and within its user's limit of connections. A client that skips SASL is authenticated at its first other request, by its
 // TLS certificate or as anonymous, if the settings allow that. `LoginSession` checks the credentials.
+
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import { viewOf } from '../../base/bytes.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
@@ -10,31 +11,28 @@ import { alterUserScramCredentialsApi } from '../../formats/kafka-wire/apis/user
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { HELLO_TIMEOUT_MS, MESSAGE_UNAUTHENTICATED_MAX_BYTES } from '../../model/limits.ts'
-import { UNRESTRICTED } from '../../security/acl/permissions.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
 import { LoginSession, type SaslReply } from '../../security/authentication/login-session.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import { perRequest } from '../serving/policy.ts'
 import { Dispatcher } from './dispatch.ts'
 import type { KafkaConnection } from './kafka-connection.ts'
 
 /** Advertised even with login=off. Otherwise a client with credentials sends them without a handshake, and cannot be told why it is refused. */
 export const SASL_APIS = [saslHandshakeApi, saslAuthenticateApi] as const
 
-type Broker = Pick<BrokerNode, 'guard' | 'environment'>
-
 export class SaslAuthenticator {
-  readonly #broker: Broker
+  readonly #broker: BrokerNode
   readonly #connection: KafkaConnection
-  readonly #handlers: Pick<Dispatcher, 'serve'>
-  /** A separate dispatcher, because ACLs and quotas do not apply to SASL requests. */
-  readonly #saslDispatcher = new Dispatcher(
-    (_api, handler) => (call) => handler({ ...call, permissions: UNRESTRICTED }),
-  )
+  readonly #handlers: Dispatcher
+  /** A separate dispatcher, because SASL's handlers belong to one connection, and no quotas apply to them. */
+  readonly #saslDispatcher: Dispatcher
   readonly #session: LoginSession
   /** Set from SaslHandshake until the exchange ends. After a v0 handshake, SASL messages are raw, without a Kafka header. */
   #exchange: { readonly mechanism: string; readonly isRaw: boolean } | null = null
   #isAdmitted = false
 
-  constructor(broker: Broker, connection: KafkaConnection, handlers: Pick<Dispatcher, 'serve'>) {
+  constructor(broker: BrokerNode, connection: KafkaConnection, handlers: Dispatcher) {
     const { authenticator } = broker.guard
     this.#broker = broker
     this.#connection = connection
@@ -47,10 +45,13 @@ export class SaslAuthenticator {
       connection,
       closeConnection,
     })
-    this.#saslDispatcher.handle(saslHandshakeApi, ({ request, version }) =>
+    this.#saslDispatcher = new Dispatcher(broker)
+    this.#saslDispatcher.handle(saslHandshakeApi, perRequest(ACTIONS.authenticate), ({ request, version }) =>
       this.#handshake(request.mechanism, version),
     )
-    this.#saslDispatcher.handle(saslAuthenticateApi, ({ request }) => this.#authenticate(request.authBytes))
+    this.#saslDispatcher.handle(saslAuthenticateApi, perRequest(ACTIONS.authenticate), ({ request }) =>
+      this.#authenticate(request.authBytes),
+    )
     if (authenticator.mode === 'required' && !connection.tls?.subject) this.#restrictUntilLogin()
   }
 

@@ -1,6 +1,7 @@
 // The types of a handler of the Kafka listener. A call is one decoded request together with its connection. A handler translates it for the
 // broker's protocol-neutral handlers, and translates their result back.
 
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import type { PendingResponse } from '../../io/net/pending-response.ts'
 import type { TlsInfo } from '../../io/net/tls.ts'
@@ -9,6 +10,7 @@ import type { KafkaAddress } from '../../model/kafka-address.ts'
 import type { ClientListener } from '../../model/listeners/advertised-listeners.ts'
 import type { Login } from '../../model/login.ts'
 import type { Permissions } from '../../security/acl/permissions.ts'
+import type { Policy } from './policy.ts'
 
 /** What a Metadata response has given a client. */
 export interface GivenAddresses {
@@ -44,6 +46,7 @@ export interface KafkaClientConnection {
 }
 
 export interface KafkaCall<A extends KafkaApi> {
+  readonly broker: BrokerNode
   readonly request: RequestOf<A>
   readonly version: number
   readonly clientId: string
@@ -64,5 +67,6 @@ export type IncomingCall = Omit<KafkaCall<KafkaApi>, 'permissions'>
 export type IncomingCallHandler = (call: IncomingCall) => ReturnType<KafkaHandler<KafkaApi>>
 
 export interface KafkaRouter {
-  handle<A extends KafkaApi>(api: A, handler: KafkaHandler<A>): void
+  /** Every API needs a policy, so that none can bypass the ACLs (SEC-29). */
+  handle<A extends KafkaApi>(api: A, policy: Policy<NoInfer<A>>, handler: KafkaHandler<A>): void
 }

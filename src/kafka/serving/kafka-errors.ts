@@ -88,11 +88,17 @@ const ERROR_MAPPINGS = {
   },
 } as const satisfies Record<string, ErrorMapping>
 
-export type RequestKind = keyof typeof ERROR_MAPPINGS
+type RequestKind = keyof typeof ERROR_MAPPINGS
 
 export interface KafkaError {
   readonly errorCode: number
   readonly errorMessage: string
+}
+
+/** The error fields of one entry of a response, which may also report success. */
+export interface EntryResult {
+  readonly errorCode: number
+  readonly errorMessage: string | null
 }
 
 /** Converts a thrown value or a native wire error. An AssertionError is rethrown. */

@@ -6,7 +6,7 @@ import { KAFKA_ERRORS } from './kafka-errors.ts'
 /** Authorized-operations bit fields for an unrestricted client. Bit n is Kafka's ACL operation n. */
 export const ALL_OPERATIONS = { topic: 0x0df8, cluster: 0x1fa0, group: 0x0d48 } as const
 
-export interface PartitionMetadata {
+interface PartitionMetadata {
   readonly errorCode: number
   readonly partitionIndex: PartitionIndex
   readonly leaderId: NodeId

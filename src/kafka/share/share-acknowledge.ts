@@ -1,19 +1,27 @@
-// Serves Kafka's ShareAcknowledge (KIP-932): applies a member's acknowledgements in its share session, without fetching.
-import type { BrokerNode } from '../../broker/broker-node.ts'
-import type { shareAcknowledgeApi } from '../../formats/kafka-wire/apis/share-fetch.ts'
+import { shareAcknowledgeApi } from '../../formats/kafka-wire/apis/share-fetch.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { KafkaCall } from '../serving/call.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
+import { perRequestOn } from '../serving/policy.ts'
 import { toAcknowledgeError, toSessionError } from './share-errors.ts'
 import { groupByTopic, NO_LEADER, namedPartitions, parseMember, SharePartitions } from './share-partitions.ts'
 import { FINAL_EPOCH, INITIAL_EPOCH, type ShareSessionCache } from './share-session-cache.ts'
 
 type Api = typeof shareAcknowledgeApi
 
-export async function handleShareAcknowledge(
-  broker: BrokerNode,
-  sessions: ShareSessionCache,
+export function addShareAcknowledgeHandler(router: KafkaRouter, sessions: ShareSessionCache): void {
+  // The policy checks only the group. The handler authorizes each topic, as in a ShareFetch.
+  router.handle(
+    shareAcknowledgeApi,
+    perRequestOn(ACTIONS.consumeInGroup, ({ groupId }) => groupId ?? ''),
+    (call) => handleShareAcknowledge(call, sessions),
+  )
+}
+
+async function handleShareAcknowledge(
   call: KafkaCall<Api>,
+  sessions: ShareSessionCache,
 ): Promise<ResponseOf<Api>> {
   const { request } = call
   try {
@@ -22,7 +30,7 @@ export async function handleShareAcknowledge(
     if (request.shareSessionEpoch === INITIAL_EPOCH)
       throw new VltavaError('INVALID_SHARE_SESSION_EPOCH', 'Only a ShareFetch can open a share session.')
     const session = sessions.resume(member, request.shareSessionEpoch)
-    const partitions = new SharePartitions(broker, call, session.locks)
+    const partitions = new SharePartitions(call, session.locks)
     const acquisitionLockTimeoutMs = partitions.lockDurationMs(named)
     const outcomes = await partitions.acknowledge(named)
     if (request.shareSessionEpoch === FINAL_EPOCH) session.close()

@@ -4,23 +4,24 @@
 //
 // A member's `session` has its partitions at this broker, as in Kafka. `session.locks` acquires records and holds their locks, as it does
 // for a native worker.
+
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import type { BrokerNode } from '../../broker/broker-node.ts'
 import type {
   ShareFetchPartition,
   ShareFetchPartitionResult,
   ShareMember,
 } from '../../broker/queues/share-sessions-api.ts'
-import type { shareFetchApi } from '../../formats/kafka-wire/apis/share-fetch.ts'
+import { shareFetchApi } from '../../formats/kafka-wire/apis/share-fetch.ts'
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import type { WireError } from '../../formats/protocol/error-schema.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey, type TopicId, type TopicPartition } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, SHARE_FETCH_WAIT_MAX_MS, SHARE_LOCKS_MAX } from '../../model/limits.ts'
-import { checkShareFetch } from '../../security/acl/actions.ts'
+import { ACTIONS, checkShareFetch } from '../../security/acl/actions.ts'
 import { clamp } from '../data/request-bounds.ts'
-import type { KafkaCall } from '../serving/call.ts'
+import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import { type Policy, policy, toErrorFields } from '../serving/policy.ts'
 import { isFailedWrite, toAcknowledgeError, toFetchError, toSessionError } from './share-errors.ts'
 import {
   groupByTopic,
@@ -58,11 +59,17 @@ interface Fetched {
 
 const NOTHING_FETCHED: Fetched = { acquired: [], failed: [] }
 
-export async function handleShareFetch(
-  broker: BrokerNode,
-  sessions: ShareSessionCache,
-  call: KafkaCall<Api>,
-): Promise<ResponseOf<Api>> {
+export function addShareFetchHandler(router: KafkaRouter, sessions: ShareSessionCache): void {
+  router.handle(shareFetchApi, shareFetchPolicy, (call) => handleShareFetch(call, sessions))
+}
+
+/** The handler authorizes each topic, because a request in a session does not name all that it reads. */
+const shareFetchPolicy: Policy<Api> = policy(ACTIONS.fetch, ({ request, permissions, serve }) => {
+  const denial = ACTIONS.consumeInGroup.check(permissions, request.groupId ?? '')
+  return denial === null ? serve() : toErrorFields(denial)
+})
+
+async function handleShareFetch(call: KafkaCall<Api>, sessions: ShareSessionCache): Promise<ResponseOf<Api>> {
   const { request, connection } = call
   try {
     const member = parseMember(request)
@@ -73,28 +80,26 @@ export async function handleShareFetch(
     const session =
       epoch === INITIAL_EPOCH ? sessions.open(member, connection) : sessions.resume(member, epoch)
     if (epoch !== FINAL_EPOCH) session.update(named, forgottenPartitions(request))
-    return await new ShareFetch(broker, call, member, session).serve(acknowledging)
+    return await new ShareFetch(call, member, session).serve(acknowledging)
   } catch (thrown) {
     const error = toSessionError(thrown)
     if (error.errorCode === KAFKA_ERRORS.SHARE_SESSION_LIMIT_REACHED)
-      await pause(broker, call, clamp(request.maxWaitMs, 0, SHARE_FETCH_WAIT_MAX_MS))
+      await pause(call, clamp(request.maxWaitMs, 0, SHARE_FETCH_WAIT_MAX_MS))
     return error
   }
 }
 
 class ShareFetch {
-  readonly #broker: BrokerNode
   readonly #call: KafkaCall<Api>
   readonly #member: ShareMember
   readonly #session: KafkaShareSession
   readonly #partitions: SharePartitions
 
-  constructor(broker: BrokerNode, call: KafkaCall<Api>, member: ShareMember, session: KafkaShareSession) {
-    this.#broker = broker
+  constructor(call: KafkaCall<Api>, member: ShareMember, session: KafkaShareSession) {
     this.#call = call
     this.#member = member
     this.#session = session
-    this.#partitions = new SharePartitions(broker, call, session.locks)
+    this.#partitions = new SharePartitions(call, session.locks)
   }
 
   async serve(acknowledging: readonly NamedPartition[]): Promise<ResponseOf<Api>> {
@@ -112,7 +117,7 @@ class ShareFetch {
   }
 
   async #fetch(): Promise<Fetched> {
-    const { clock } = this.#broker.environment
+    const { clock } = this.#call.broker.environment
     const waitMs = clamp(this.#call.request.maxWaitMs, 0, SHARE_FETCH_WAIT_MAX_MS)
     const deadlineMs = clock.monotonicMs() + waitMs
     const acquired: ShareFetchPartitionResult[] = []
@@ -152,7 +157,7 @@ class ShareFetch {
   ): Promise<readonly ShareFetchPartitionResult[]> {
     const { request, connection } = this.#call
     if (partitions.length === 0) {
-      await pause(this.#broker, this.#call, maxWaitMs)
+      await pause(this.#call, maxWaitMs)
       return []
     }
     const result = await this.#session.locks.fetch(
@@ -183,7 +188,7 @@ class ShareFetch {
     acknowledged: readonly PartitionOutcome[],
   ): Fetched['acquired'] {
     if (!acknowledged.some(({ error }) => error !== null && isFailedWrite(error))) return acquired
-    const { process } = this.#broker.environment
+    const { process } = this.#call.broker.environment
     for (const { topicId, partition, lockId, acquired: ranges } of acquired) {
       const returned = ranges.map(
         ({ firstOffset, lastOffset }) => ({ firstOffset, lastOffset, type: 'return', lockId }) as const,
@@ -255,7 +260,7 @@ function* forgottenPartitions({ forgottenTopicsData }: RequestOf<Api>): Iterable
 }
 
 /** Ends early if the connection closes. */
-async function pause(broker: BrokerNode, { connection }: KafkaCall<Api>, delayMs: number): Promise<void> {
+async function pause({ broker, connection }: KafkaCall<Api>, delayMs: number): Promise<void> {
   if (delayMs <= 0) return
   const sleep = new InterruptibleSleep(broker.environment.clock)
   const stopWatching = connection.onClose(() => sleep.stop())

@@ -1,42 +1,138 @@
 // Serves Kafka's ShareGroupDescribe, DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets (KIP-932). The start
 // offsets of a group can be changed only while it has no members.
+
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
-import type {
+import {
   alterShareGroupOffsetsApi,
   deleteShareGroupOffsetsApi,
   describeShareGroupOffsetsApi,
   shareGroupDescribeApi,
+  shareGroupHeartbeatApi,
 } from '../../formats/kafka-wire/apis/share-groups.ts'
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey, type TopicPartition } from '../../model/ids.ts'
+import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
 import { unfinishedCount } from '../../model/queues/share-state.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
+import type { Permissions } from '../../security/acl/permissions.ts'
 import { checkPartitionsCount } from '../data/request-bounds.ts'
 import { KAFKA_GROUP_STATE_NAMES, mapDistinctGroups } from '../groups/group-admin.ts'
 import { toGroupError } from '../groups/group-errors.ts'
-import type { KafkaCall } from '../serving/call.ts'
+import {
+  checkDescribable,
+  splitAuthorizedGroups,
+  whenGroupLoaded,
+  whenGroupsLoaded,
+  withAuthorizedOperations,
+} from '../groups/group-loading.ts'
+import { checkName, sanitizeClientLabel } from '../groups/member-names.ts'
+import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS, type KafkaError } from '../serving/kafka-errors.ts'
+import { type Policy, type PolicyCall, policy, splitAuthorized, toErrorFields } from '../serving/policy.ts'
 import { ALL_OPERATIONS, findTopic } from '../serving/topics.ts'
 
 type ShareGroups = BrokerNode['groups']['shareGroups']
 type TopicProgress = Awaited<ReturnType<ShareGroups['describeProgress']>>['topics'][number]
 type RequestedTopics = RequestOf<typeof describeShareGroupOffsetsApi>['groups'][number]['topics']
-export type DescribedTopics = NonNullable<
+type DescribedTopics = NonNullable<
   NonNullable<ResponseOf<typeof describeShareGroupOffsetsApi>['groups']>[number]['topics']
 >
 type DescribedPartition = NonNullable<DescribedTopics[number]['partitions']>[number]
 
-export const NO_START_OFFSET = { startOffset: -1, leaderEpoch: -1, lag: -1 } as const
+const LEAVE_EPOCH = -1
+const NO_START_OFFSET = { startOffset: -1, leaderEpoch: -1, lag: -1 } as const
 const UNKNOWN_PARTITION: KafkaError = {
   errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION,
   errorMessage: 'The topic or partition does not exist.',
 }
 
-export async function describeShareGroups(
-  { groups }: BrokerNode,
-  { request }: KafkaCall<typeof shareGroupDescribeApi>,
-): Promise<ResponseOf<typeof shareGroupDescribeApi>> {
+export function addShareGroupHandlers(router: KafkaRouter): void {
+  router.handle(shareGroupHeartbeatApi, heartbeatPolicy, whenGroupLoaded(handleShareHeartbeat))
+  router.handle(
+    shareGroupDescribeApi,
+    shareGroupDescribePolicy,
+    whenGroupsLoaded(({ request }) => request.groupIds, describeShareGroups),
+  )
+  router.handle(
+    describeShareGroupOffsetsApi,
+    policy(ACTIONS.describeGroup, authorizeDescribeOffsets),
+    whenGroupsLoaded(({ request }) => request.groups.map(({ groupId }) => groupId), describeShareOffsets),
+  )
+  router.handle(alterShareGroupOffsetsApi, alterOffsetsPolicy, whenGroupLoaded(alterShareOffsets))
+  router.handle(deleteShareGroupOffsetsApi, deleteOffsetsPolicy, whenGroupLoaded(deleteShareOffsets))
+}
+
+const heartbeatPolicy: Policy<typeof shareGroupHeartbeatApi> = policy(
+  ACTIONS.consumeInGroup,
+  ({ request, check, permissions, serve }) => {
+    const denial = check(request.groupId) ?? checkDescribable(permissions, request.subscribedTopicNames ?? [])
+    return denial === null ? serve() : toErrorFields(denial)
+  },
+)
+
+async function handleShareHeartbeat({
+  broker: {
+    groups: { shareGroups },
+  },
+  request,
+  clientId,
+  connection,
+  permissions,
+}: KafkaCall<typeof shareGroupHeartbeatApi>): Promise<ResponseOf<typeof shareGroupHeartbeatApi>> {
+  const { groupId, memberEpoch, subscribedTopicNames } = request
+  try {
+    const memberId = checkName('The member id', request.memberId)
+    if (memberEpoch < LEAVE_EPOCH)
+      throw new VltavaError(
+        'INVALID_REQUEST',
+        `A member epoch is ${LEAVE_EPOCH} or more, got ${memberEpoch}.`,
+      )
+    if (memberEpoch === LEAVE_EPOCH) {
+      await shareGroups.leave(groupId, memberId)
+      return { memberId, memberEpoch }
+    }
+    const heartbeat = {
+      memberId,
+      memberEpoch,
+      // A longer name matches no topic, and would not fit the group's native description.
+      topics: subscribedTopicNames?.filter(({ length }) => length <= TOPIC_NAME_MAX_CHARACTERS) ?? null,
+      rack: checkName('client.rack', request.rackId || null),
+      clientId: sanitizeClientLabel(clientId),
+      host: connection.host,
+    }
+    const { assignment, ...result } = await shareGroups.heartbeat(groupId, heartbeat, permissions)
+    return { memberId, ...result, assignment: assignment && { topicPartitions: assignment } }
+  } catch (error) {
+    return toGroupError(error, { INCONSISTENT_GROUP_PROTOCOL: 'GROUP_ID_NOT_FOUND' })
+  }
+}
+
+const shareGroupDescribePolicy: Policy<typeof shareGroupDescribeApi> = policy(
+  ACTIONS.describeGroup,
+  async ({ request, check, permissions, serve }) => {
+    const [groupIds, denied] = splitAuthorizedGroups(request.groupIds, check)
+    const { groups = [] } = await serve({ groupIds })
+    const isVisible = (name = ''): boolean => permissions.mayDescribe(name)
+    const visible = groups.map((group) => ({
+      ...withAuthorizedOperations(group, permissions),
+      members: group.members?.map(({ assignment, ...member }) => ({
+        ...member,
+        subscribedTopicNames: member.subscribedTopicNames?.filter(isVisible),
+        assignment: {
+          topicPartitions: assignment?.topicPartitions?.filter(({ topicName }) => isVisible(topicName)),
+        },
+      })),
+    }))
+    return { groups: [...visible, ...denied] }
+  },
+)
+
+async function describeShareGroups({
+  broker: { groups },
+  request,
+}: KafkaCall<typeof shareGroupDescribeApi>): Promise<ResponseOf<typeof shareGroupDescribeApi>> {
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
   return {
     groups: await mapDistinctGroups(request.groupIds, async (groupId) => {
@@ -63,10 +159,41 @@ export async function describeShareGroups(
   }
 }
 
-export async function describeShareOffsets(
-  broker: BrokerNode,
-  { request }: KafkaCall<typeof describeShareGroupOffsetsApi>,
-): Promise<ResponseOf<typeof describeShareGroupOffsetsApi>> {
+async function authorizeDescribeOffsets({
+  request,
+  check,
+  permissions,
+  serve,
+}: PolicyCall<typeof describeShareGroupOffsetsApi, string>): Promise<
+  ResponseOf<typeof describeShareGroupOffsetsApi>
+> {
+  const requested = new Map(request.groups.map((group) => [group.groupId, group]))
+  const [allowed, denied] = splitAuthorizedGroups([...requested.keys()], check)
+  const { groups = [] } = await serve({ groups: allowed.map((groupId) => requested.get(groupId)!) })
+  const visible = groups.map(({ topics = [], ...group }) => ({
+    ...group,
+    topics: visibleOffsets(permissions, topics, requested.get(group.groupId!)!.topics === null),
+  }))
+  return { groups: [...visible, ...denied] }
+}
+
+/** An unauthorized topic is omitted if all topics were requested, and gets an error without its id if it was named. */
+function visibleOffsets(permissions: Permissions, topics: DescribedTopics, isAll: boolean): DescribedTopics {
+  if (isAll) return topics.filter(({ topicName = '' }) => permissions.mayDescribe(topicName))
+  return splitAuthorized(
+    topics,
+    ({ topicName = '' }) => ACTIONS.describeTopic.check(permissions, topicName),
+    ({ topicName, partitions = [] }, { errorCode }) => ({
+      topicName,
+      partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, ...NO_START_OFFSET, errorCode })),
+    }),
+  ).flat()
+}
+
+async function describeShareOffsets({
+  broker,
+  request,
+}: KafkaCall<typeof describeShareGroupOffsetsApi>): Promise<ResponseOf<typeof describeShareGroupOffsetsApi>> {
   const requested = new Map(request.groups.map(({ groupId, topics }) => [groupId, topics]))
   return {
     groups: await mapDistinctGroups([...requested.keys()], async (groupId) => ({
@@ -116,10 +243,29 @@ function toDescribedPartition(
   return { partitionIndex, startOffset: status.startOffset, leaderEpoch, lag }
 }
 
-export async function alterShareOffsets(
-  { groups, image }: BrokerNode,
-  { request, permissions }: KafkaCall<typeof alterShareGroupOffsetsApi>,
-): Promise<ResponseOf<typeof alterShareGroupOffsetsApi>> {
+const alterOffsetsPolicy: Policy<typeof alterShareGroupOffsetsApi> = policy(
+  ACTIONS.consumeInGroup,
+  async ({ request, check, permissions, serve }) => {
+    const denial = check(request.groupId)
+    if (denial !== null) return toErrorFields(denial)
+    const [topics, denied] = splitAuthorized(
+      request.topics,
+      ({ topicName }) => ACTIONS.readTopic.check(permissions, topicName),
+      ({ topicName, partitions }, { errorCode }) => ({
+        topicName,
+        partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })),
+      }),
+    )
+    const served = await serve({ topics })
+    return { ...served, responses: [...(served.responses ?? []), ...denied] }
+  },
+)
+
+async function alterShareOffsets({
+  broker: { groups, image },
+  request,
+  permissions,
+}: KafkaCall<typeof alterShareGroupOffsetsApi>): Promise<ResponseOf<typeof alterShareGroupOffsetsApi>> {
   try {
     checkPartitionsCount(request.topics.map(({ partitions }) => partitions))
     const resets = new Map<PartitionKey, TopicPartition & { readonly startOffset: number }>()
@@ -158,10 +304,25 @@ function checkReset(topic: TopicImage | null, partition: number, startOffset: nu
   }
 }
 
-export async function deleteShareOffsets(
-  { groups, image }: BrokerNode,
-  { request }: KafkaCall<typeof deleteShareGroupOffsetsApi>,
-): Promise<ResponseOf<typeof deleteShareGroupOffsetsApi>> {
+const deleteOffsetsPolicy: Policy<typeof deleteShareGroupOffsetsApi> = policy(
+  ACTIONS.deleteGroup,
+  async ({ request, check, permissions, serve }) => {
+    const denial = check(request.groupId)
+    if (denial !== null) return toErrorFields(denial)
+    const [topics, denied] = splitAuthorized(
+      request.topics,
+      ({ topicName }) => ACTIONS.readTopic.check(permissions, topicName),
+      ({ topicName }, error) => ({ topicName, ...error }),
+    )
+    const served = await serve({ topics })
+    return { ...served, responses: [...(served.responses ?? []), ...denied] }
+  },
+)
+
+async function deleteShareOffsets({
+  broker: { groups, image },
+  request,
+}: KafkaCall<typeof deleteShareGroupOffsetsApi>): Promise<ResponseOf<typeof deleteShareGroupOffsetsApi>> {
   const names = [...new Set(request.topics.map(({ topicName }) => topicName))]
   try {
     const deleted = await groups.shareGroups.deleteTopics(request.groupId, names)

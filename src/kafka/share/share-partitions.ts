@@ -1,6 +1,5 @@
 // What ShareFetch and ShareAcknowledge both do for a partition: check it, apply its acknowledgements, and report its errors.
 import { groupBy } from '../../base/group-by.ts'
-import type { BrokerNode } from '../../broker/broker-node.ts'
 import { toPartitionError } from '../../broker/common/partition-error.ts'
 import type { ShareMember, ShareSession } from '../../broker/queues/share-sessions-api.ts'
 import type { shareAcknowledgeApi, shareFetchApi } from '../../formats/kafka-wire/apis/share-fetch.ts'
@@ -14,7 +13,7 @@ import { checkName } from '../groups/member-names.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { type AcknowledgementBatch, toAcknowledgements } from './acknowledgement-batches.ts'
 
-export type ShareCall = KafkaCall<typeof shareFetchApi> | KafkaCall<typeof shareAcknowledgeApi>
+type ShareCall = KafkaCall<typeof shareFetchApi> | KafkaCall<typeof shareAcknowledgeApi>
 
 export interface NamedPartition extends TopicPartition {
   readonly batches: AcknowledgementBatch[]
@@ -50,16 +49,14 @@ export function namedPartitions({ topics }: ShareCall['request']): readonly Name
 /** The per-partition steps of one request. */
 export class SharePartitions {
   readonly hints: LeaderHints
-  readonly #broker: BrokerNode
   readonly #call: ShareCall
   /** The member's session at this broker, which has its locks on the records that it has fetched. */
   readonly #locks: ShareSession
   /** Each topic is checked once, so that a denial is audited once. */
   readonly #denials = new Map<TopicId, WireError | null>()
 
-  constructor(broker: BrokerNode, call: ShareCall, locks: ShareSession) {
-    this.hints = new LeaderHints(broker, call.connection)
-    this.#broker = broker
+  constructor(call: ShareCall, locks: ShareSession) {
+    this.hints = new LeaderHints(call.broker, call.connection)
     this.#call = call
     this.#locks = locks
   }
@@ -68,7 +65,7 @@ export class SharePartitions {
   check({ topicId, partition }: TopicPartition): WireError | null {
     const denial = this.#denial(topicId)
     if (denial !== null) return denial
-    const topic = this.#broker.newestImage.topics.get(topicId)
+    const topic = this.#call.broker.newestImage.topics.get(topicId)
     if (topic === undefined) return wireError('UNKNOWN_TOPIC_ID')
     return topic.partitions[partition] === undefined ? wireError('UNKNOWN_TOPIC_OR_PARTITION') : null
   }
@@ -89,11 +86,9 @@ export class SharePartitions {
     errorCode: number,
     partition: TopicPartition,
   ): Readonly<Record<'leaderId' | 'leaderEpoch', number>> | undefined {
-    const leader = this.#broker.newestImage.topics.get(partition.topicId)?.partitions[partition.partition]
-      ?.leader
-    return leader === this.#broker.nodeId
-      ? undefined
-      : this.hints.forError(errorCode, partition).currentLeader
+    const { newestImage, nodeId } = this.#call.broker
+    const leader = newestImage.topics.get(partition.topicId)?.partitions[partition.partition]?.leader
+    return leader === nodeId ? undefined : this.hints.forError(errorCode, partition).currentLeader
   }
 
   /**
@@ -104,7 +99,7 @@ export class SharePartitions {
     let shortestMs = Number.POSITIVE_INFINITY
     for (const partition of partitions)
       shortestMs = Math.min(shortestMs, this.#locks.lockDurationMs(partition) ?? shortestMs)
-    return Number.isFinite(shortestMs) ? shortestMs : this.#broker.settings.groups.shareLockDurationMs
+    return Number.isFinite(shortestMs) ? shortestMs : this.#call.broker.settings.groups.shareLockDurationMs
   }
 
   async #acknowledgePartition(

@@ -1,15 +1,15 @@
-// Serves Kafka's DescribeTransactions and ListTransactions, for the transactional ids that this broker coordinates.
-import type { BrokerNode } from '../../broker/broker-node.ts'
-import type {
+import {
   describeTransactionsApi,
   listTransactionsApi,
 } from '../../formats/kafka-wire/apis/transaction-admin.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import { checkTransactionalId, type TransactionState } from '../../model/transactions/transaction.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
 import { groupRowsByTopic, processEntries } from '../admin/entries.ts'
-import type { KafkaCall } from '../serving/call.ts'
+import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
+import { type Policy, perRequest, policy, splitAuthorized } from '../serving/policy.ts'
 import { compileRegex, loadRegexEngine } from '../serving/regex.ts'
 import { findTopic } from '../serving/topics.ts'
 
@@ -34,10 +34,31 @@ const STATE_FILTERS: ReadonlySet<string> = new Set([
 /** A listing yields to the event loop after this long, because a broker can have millions of ids to match. */
 const LISTING_SLICE_MS = 10
 
-export async function describeTransactions(
-  { transactions }: BrokerNode,
-  { request, permissions }: KafkaCall<typeof describeTransactionsApi>,
-): Promise<ResponseOf<typeof describeTransactionsApi>> {
+export function addDescribeTransactionHandlers(router: KafkaRouter): void {
+  router.handle(describeTransactionsApi, describeTransactionsPolicy, describeTransactions)
+  // The handler omits the ids that the client may not describe, before it matches them against a pattern.
+  router.handle(listTransactionsApi, perRequest(ACTIONS.anyone), listTransactions)
+}
+
+/** The handler omits the topics that the client may not describe. */
+const describeTransactionsPolicy: Policy<typeof describeTransactionsApi> = policy(
+  ACTIONS.describeTransaction,
+  async ({ request, check, serve }) => {
+    const [transactionalIds, denied] = splitAuthorized(
+      new Set(request.transactionalIds),
+      check,
+      (transactionalId, { errorCode }) => ({ transactionalId, errorCode }),
+    )
+    const { transactionStates = [] } = await serve({ transactionalIds })
+    return { transactionStates: [...transactionStates, ...denied] }
+  },
+)
+
+async function describeTransactions({
+  broker: { transactions },
+  request,
+  permissions,
+}: KafkaCall<typeof describeTransactionsApi>): Promise<ResponseOf<typeof describeTransactionsApi>> {
   const describe = async (transactionalId: string) => {
     const view = await transactions.describe(checkTransactionalId(transactionalId))
     return {
@@ -63,14 +84,11 @@ export async function describeTransactions(
 }
 
 /** Lists the ids that this broker coordinates; clients ask every broker. */
-export async function listTransactions(
-  broker: BrokerNode,
-  call: KafkaCall<typeof listTransactionsApi>,
-): Promise<ListResponse> {
+async function listTransactions(call: KafkaCall<typeof listTransactionsApi>): Promise<ListResponse> {
   try {
     return {
       unknownStateFilters: call.request.stateFilters.filter((name) => !STATE_FILTERS.has(name)),
-      transactionStates: await matchingTransactions(broker, call),
+      transactionStates: await matchingTransactions(call),
     }
   } catch (thrown) {
     const { errorCode } = toKafkaError(thrown, 'group')
@@ -81,10 +99,12 @@ export async function listTransactions(
   }
 }
 
-async function matchingTransactions(
-  broker: BrokerNode,
-  { request, permissions, connection }: KafkaCall<typeof listTransactionsApi>,
-): Promise<ListedTransaction[]> {
+async function matchingTransactions({
+  broker,
+  request,
+  permissions,
+  connection,
+}: KafkaCall<typeof listTransactionsApi>): Promise<ListedTransaction[]> {
   const { clock } = broker.environment
   const { durationFilter, transactionalIdPattern: regex } = request
   const states = new Set(request.stateFilters)

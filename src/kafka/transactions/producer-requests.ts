@@ -1,6 +1,7 @@
 // Serves the requests that a Kafka producer sends to its transaction coordinator: InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn and
 // EndTxn. An idempotent producer without transactions sends InitProducerId too.
-import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
+
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { initProducerIdApi } from '../../formats/kafka-wire/apis/produce.ts'
 import {
@@ -18,9 +19,11 @@ import {
   type ProducerIdAndEpoch,
   type TransactionalProducerIdentity,
 } from '../../model/transactions/transaction.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
 import { checkPartitionsCount } from '../data/request-bounds.ts'
-import type { KafkaCall, KafkaClientConnection } from '../serving/call.ts'
+import type { KafkaCall, KafkaClientConnection, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
+import { type Policy, perRequestOn, policy, toErrorFields } from '../serving/policy.ts'
 import { checkProducerIdentity } from '../serving/producer-identity.ts'
 import { findTopic } from '../serving/topics.ts'
 import { errorCodeForVersion, transactionVersionOf } from '../serving/transaction-versions.ts'
@@ -47,7 +50,52 @@ const END_TXN_ERRORS = codesOf(
 /** These responses have no error message, so the broker logs the cause where the code alone does not give it. */
 const LOGGED_ERRORS = codesOf('UNKNOWN_SERVER_ERROR', 'INVALID_REQUEST', 'POLICY_VIOLATION')
 
-export class ProducerRequests {
+export function addProducerHandlers(router: KafkaRouter, broker: BrokerNode): void {
+  const producers = new ProducerRequests(broker)
+  router.handle(initProducerIdApi, initProducerIdPolicy, (call) => producers.initProducerId(call))
+  router.handle(addPartitionsToTxnApi, addPartitionsPolicy, (call) => producers.addPartitions(call))
+  router.handle(addOffsetsToTxnApi, addOffsetsPolicy, (call) => producers.addOffsets(call))
+  router.handle(
+    endTxnApi,
+    perRequestOn(ACTIONS.writeTransaction, ({ transactionalId }) => transactionalId),
+    (call) => producers.endTransaction(call),
+  )
+}
+
+const initProducerIdPolicy: Policy<typeof initProducerIdApi> = policy(
+  ACTIONS.initProducerId,
+  ({ request: { transactionalId }, check, permissions, serve }) => {
+    const denial = transactionalId ? ACTIONS.writeTransaction.check(permissions, transactionalId) : check()
+    if (denial === null) return serve()
+    const errorCode = transactionalId ? denial.code : KAFKA_ERRORS.CLUSTER_AUTHORIZATION_FAILED
+    return { errorCode, producerEpoch: -1 }
+  },
+)
+
+const addPartitionsPolicy: Policy<typeof addPartitionsToTxnApi> = policy(
+  ACTIONS.writeTransaction,
+  ({ request, check, permissions, serve }) => {
+    const denial = check(request.v3AndBelowTransactionalId)
+    if (denial !== null) return addPartitionsResponse(request, () => denial.code)
+    const names = request.v3AndBelowTopics.map(({ name }) => name)
+    const denied = new Set(names.filter((name) => ACTIONS.produce.check(permissions, name) !== null))
+    if (denied.size === 0) return serve()
+    return addPartitionsResponse(request, (name) =>
+      denied.has(name) ? KAFKA_ERRORS.TOPIC_AUTHORIZATION_FAILED : KAFKA_ERRORS.OPERATION_NOT_ATTEMPTED,
+    )
+  },
+)
+
+const addOffsetsPolicy: Policy<typeof addOffsetsToTxnApi> = policy(
+  ACTIONS.writeTransaction,
+  ({ request, check, permissions, serve }) => {
+    const denial =
+      check(request.transactionalId) ?? ACTIONS.consumeInGroup.check(permissions, request.groupId)
+    return denial === null ? serve() : toErrorFields(denial)
+  },
+)
+
+class ProducerRequests {
   readonly #broker: BrokerNode
   readonly #warnings: RateLimitedLog
   /**
@@ -56,9 +104,9 @@ export class ProducerRequests {
    */
   readonly #lateEnds: LateEndDetector
 
-  constructor(broker: BrokerNode, warnings: RateLimitedLog) {
+  constructor(broker: BrokerNode) {
     this.#broker = broker
-    this.#warnings = warnings
+    this.#warnings = new RateLimitedLog(broker.environment)
     this.#lateEnds = new LateEndDetector(broker.environment.clock)
   }
 
@@ -189,7 +237,7 @@ export class ProducerRequests {
   }
 }
 
-export function addPartitionsResponse(
+function addPartitionsResponse(
   request: RequestOf<typeof addPartitionsToTxnApi>,
   errorCodeOf: (topic: string, partitionIndex: number) => number,
 ): ResponseOf<typeof addPartitionsToTxnApi> {

@@ -1,22 +1,42 @@
 // Serves Kafka's WriteTxnMarkers, but only so that `kafka-transactions abort` can end a hanging transaction. Vltava's coordinators send
 // their markers over the native protocol. A marker ends a transaction in one partition only. So the request is refused while a coordinator
 // still knows the transaction, because that coordinator could commit it in the other partitions.
-import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
+
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import type { writeTxnMarkersApi } from '../../formats/kafka-wire/apis/transaction-admin.ts'
+import { writeTxnMarkersApi } from '../../formats/kafka-wire/apis/transaction-admin.ts'
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
+import { ACTIONS } from '../../security/acl/actions.ts'
 import { groupRowsByTopic, type NamedPartition, requirePartition } from '../admin/entries.ts'
 import { checkPartitionsCount } from '../data/request-bounds.ts'
-import type { KafkaCall } from '../serving/call.ts'
+import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
+import { type Policy, perRequest } from '../serving/policy.ts'
 
 type RequestedMarker = RequestOf<typeof writeTxnMarkersApi>['markers'][number]
 
-export async function writeTxnMarkers(
-  broker: BrokerNode,
-  { request }: KafkaCall<typeof writeTxnMarkersApi>,
+export function addWriteTxnMarkersHandler(router: KafkaRouter, broker: BrokerNode): void {
+  const warnings = new RateLimitedLog(broker.environment)
+  router.handle(writeTxnMarkersApi, writeTxnMarkersPolicy, (call) => writeTxnMarkers(call, warnings))
+}
+
+const writeTxnMarkersPolicy: Policy<typeof writeTxnMarkersApi> = perRequest(
+  ACTIONS.alterCluster,
+  ({ errorCode }, { markers }) => ({
+    markers: markers.map(({ producerId, topics }) => ({
+      producerId,
+      topics: topics.map(({ name, partitionIndexes }) => ({
+        name,
+        partitions: partitionIndexes.map((partitionIndex) => ({ partitionIndex, errorCode })),
+      })),
+    })),
+  }),
+)
+
+async function writeTxnMarkers(
+  { broker, request }: KafkaCall<typeof writeTxnMarkersApi>,
   warnings: RateLimitedLog,
 ): Promise<ResponseOf<typeof writeTxnMarkersApi>> {
   checkPartitionsCount(

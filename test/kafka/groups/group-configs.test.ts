@@ -6,7 +6,7 @@ import {
   incrementalAlterConfigsApi,
 } from '../../../src/formats/kafka-wire/apis/configs.ts'
 import { groupHeartbeat } from '../../../src/formats/protocol/groups/membership.ts'
-import { addAdminHandlers } from '../../../src/kafka/admin/admin-handlers.ts'
+import { addConfigHandlers } from '../../../src/kafka/admin/configs.ts'
 import { groupId, WiredGroup } from '../../broker/groups/wired-group.ts'
 import { JOIN_848, KafkaGroup } from './kafka-group.ts'
 
@@ -37,7 +37,7 @@ it('set through either protocol -> native and Kafka members follow, also at the 
 it("Kafka's config APIs -> set, replace and describe them as Kafka does", async () => {
   const group = await new WiredGroup({ 'group.consumer.session.timeout.ms': 30_000 }).start()
   const kafka = new KafkaGroup(group)
-  addAdminHandlers(kafka, group.coordinator.server!.broker!)
+  addConfigHandlers(kafka, group.coordinator.server!.broker!)
   const alter = async (
     name: string,
     value: string | null,

@@ -1,5 +1,6 @@
 // Kafka's requests to the group "billing" of a virtual cluster: through the codec and the handlers, without a socket.
 import { concatBytes } from '../../../src/base/bytes.ts'
+import type { BrokerNode } from '../../../src/broker/broker-node.ts'
 import {
   heartbeatApi,
   joinGroupApi,
@@ -19,7 +20,11 @@ import {
   encodeRequest,
   encodeResponse,
 } from '../../../src/formats/kafka-wire/codec/frame.ts'
-import { addGroupHandlers } from '../../../src/kafka/groups/group-handlers.ts'
+import { addClassicGroupHandlers } from '../../../src/kafka/groups/classic-handlers.ts'
+import { addConsumerHeartbeatHandler } from '../../../src/kafka/groups/consumer-heartbeats.ts'
+import { addFindCoordinatorHandler } from '../../../src/kafka/groups/find-coordinator.ts'
+import { addGroupAdminHandlers } from '../../../src/kafka/groups/group-admin.ts'
+import { addOffsetHandlers } from '../../../src/kafka/groups/offsets.ts'
 import type { KafkaClientConnection, KafkaHandler, KafkaRouter } from '../../../src/kafka/serving/call.ts'
 import { ANONYMOUS } from '../../../src/model/login.ts'
 import { UNRESTRICTED } from '../../../src/security/acl/permissions.ts'
@@ -48,15 +53,21 @@ export class KafkaGroup implements KafkaClientConnection, KafkaRouter {
   readonly openedAtMs = 0
   isOpen = true
   readonly #group: WiredGroup
+  readonly #broker: BrokerNode
   readonly #handlers = new Map<KafkaApi, unknown>()
   readonly #onClose = new Set<() => void>()
 
   constructor(group: WiredGroup, node = group.coordinator) {
     this.#group = group
-    addGroupHandlers(this, node.server!.broker!)
+    this.#broker = node.server!.broker!
+    addFindCoordinatorHandler(this)
+    addClassicGroupHandlers(this, this.#broker)
+    addConsumerHeartbeatHandler(this, this.#broker)
+    addOffsetHandlers(this)
+    addGroupAdminHandlers(this)
   }
 
-  handle<A extends KafkaApi>(api: A, handler: KafkaHandler<A>): void {
+  handle<A extends KafkaApi>(api: A, _policy: unknown, handler: KafkaHandler<A>): void {
     this.#handlers.set(api, handler)
   }
 
@@ -76,6 +87,7 @@ export class KafkaGroup implements KafkaClientConnection, KafkaRouter {
     const request = decodeRequest(api, decodeRequestHeader(frame), frame)
     const handler = this.#handlers.get(api) as KafkaHandler<A>
     const response = await handler({
+      broker: this.#broker,
       request,
       version,
       clientId: 'odd\n'.repeat(99),

@@ -4,11 +4,12 @@ import type { Client } from '../../../src/client/client.ts'
 import { createClient } from '../../../src/client/node.ts'
 import { heartbeatApi } from '../../../src/formats/kafka-wire/apis/classic-groups.ts'
 import { fetchApi } from '../../../src/formats/kafka-wire/apis/fetch.ts'
+import { apiVersionsApi } from '../../../src/formats/kafka-wire/apis/metadata.ts'
 import { produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
 import { baseOffsetOf } from '../../../src/formats/record/batch-format.ts'
 import { TcpListenerFactory } from '../../../src/io/net/node/frame-listener.ts'
+import { Dispatcher } from '../../../src/kafka/listener/dispatch.ts'
 import { KafkaThrottler } from '../../../src/kafka/listener/kafka-throttler.ts'
-import { KAFKA_POLICIES, kafkaQuotaClass } from '../../../src/kafka/policies/kafka-authorization.ts'
 import type { KafkaClientConnection } from '../../../src/kafka/serving/call.ts'
 import { THROTTLE_MAX_MS } from '../../../src/model/limits.ts'
 import { ANONYMOUS } from '../../../src/model/login.ts'
@@ -92,8 +93,8 @@ describe("quotas of Kafka's clients", () => {
     const handler = vi.fn(() => null)
     const send = (acks: number): unknown => {
       const connection = { login: ANONYMOUS, isOpen: true } as KafkaClientConnection
-      const call = { request: { acks }, version: 10, clientId: 'test', connection }
-      return pacer.serve({ api: produceApi, call, handler, sizeBytes: HELD_MAX_BYTES })
+      const call = { broker: server.broker!, request: { acks }, version: 10, clientId: 'test', connection }
+      return pacer.serve({ quota: 'produce', call, handler, sizeBytes: HELD_MAX_BYTES })
     }
     for (const acks of [1, 1]) send(acks)
     expect(() => send(1)).toThrow('the memory for requests that wait is full')
@@ -165,11 +166,17 @@ describe("quotas of Kafka's clients", () => {
     await Promise.all([first.disconnect(), second.close(), anonymous.close()])
   })
 
-  it('every API -> has a policy, and its quota class', () => {
-    const apis = [...KAFKA_APIS.values()]
-    expect(apis.filter((api) => !KAFKA_POLICIES.has(api))).toEqual([])
-    const special = apis.filter((api) => kafkaQuotaClass(api) !== 'request')
-    expect(Object.fromEntries(special.map((api) => [api.name, kafkaQuotaClass(api)]))).toEqual({
+  it('every API -> has a policy, and its quota class', async () => {
+    const handle = vi.spyOn(Dispatcher.prototype, 'handle')
+    const socket = await KafkaSocket.open((await nodes.start()).kafka!)
+    // SASL's APIs are registered for each connection.
+    await socket.call(apiVersionsApi, 0, {})
+    socket.close()
+    const classes = new Map(handle.mock.calls.map(([api, { action }]) => [api, action.quota]))
+    handle.mockRestore()
+    expect([...KAFKA_APIS.values()].filter((api) => !classes.has(api))).toEqual([])
+    const special = [...classes].filter(([, quota]) => quota !== 'request')
+    expect(Object.fromEntries(special.map(([api, quota]) => [api.name, quota]))).toEqual({
       Produce: 'produce',
       Fetch: 'fetch',
       SaslHandshake: 'exempt',

@@ -181,11 +181,11 @@ describe('leader lease', () => {
       brokerAddress: { host: 'n2', port: 9092 },
     } as never
     const call = (request: object): never =>
-      ({ request, version: 3, connection, permissions: UNRESTRICTED }) as never
+      ({ broker: services, request, version: 3, connection, permissions: UNRESTRICTED }) as never
     let metadata: unknown
     addMetadataHandler(
       {
-        handle: (_, handler) => {
+        handle: (_api, _policy, handler) => {
           metadata = handler(call({ topics: [{ name: 't' }] }))
         },
       },
@@ -194,7 +194,7 @@ describe('leader lease', () => {
     expect(await done(Promise.resolve(metadata))).toMatchObject({
       topics: [{ partitions: [{ leaderId: 4 }] }],
     })
-    expect(await done(findCoordinator(services, call({ keyType: 0, key: 'g' })))).toMatchObject({ nodeId: 4 })
+    expect(await done(findCoordinator(call({ keyType: 0, key: 'g' })))).toMatchObject({ nodeId: 4 })
     expect(
       new LeaderHints(services, connection).forError(KAFKA_ERRORS.NOT_LEADER_OR_FOLLOWER, replica(2)),
     ).toEqual({})

@@ -5,7 +5,7 @@ import { EMPTY_IMAGE } from '../../../src/core/metadata/cluster-image.ts'
 import { produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
 import { produce } from '../../../src/formats/protocol/produce.ts'
 import { Router } from '../../../src/io/net/router.ts'
-import { kafkaAuthorization } from '../../../src/kafka/policies/kafka-authorization.ts'
+import { Dispatcher } from '../../../src/kafka/listener/dispatch.ts'
 import type { Acl } from '../../../src/model/acls.ts'
 import { ANONYMOUS, OPERATOR_PRINCIPAL } from '../../../src/model/login.ts'
 import { Authorizer } from '../../../src/security/acl/authorizer.ts'
@@ -85,15 +85,13 @@ describe('Authorizer', () => {
 
   it('SEC-29: an API without a row -> refused on both protocols', () => {
     const authorizer = authorizerOf(READ)
-    const call = { connection: { login: ANONYMOUS, host: '' } } as never
     const router = new AuthorizingRouter(new Router(silentLog), authorizer)
     // @ts-expect-error: an API of clients does not compile without a policy.
     expect(() => router.handle(produce, () => null)).toThrow('clients may call produce, so it needs a policy')
-    const kafka = kafkaAuthorization({ guard: { authorizer } } as BrokerNode)(
-      { ...produceApi, name: 'new' },
-      () => null,
-    )
-    expect(() => kafka(call)).toThrow('No rule can allow new.')
+    const kafka = new Dispatcher({ guard: { authorizer } } as BrokerNode)
+    // @ts-expect-error: nor does one of Kafka's.
+    expect(() => kafka.handle(produceApi, () => null)).toThrow()
+    expect(kafka.apis).toEqual([])
   })
 })
 
