@@ -6,16 +6,16 @@ import { MEMORY_BUDGETS } from '../../src/model/memory-budgets.ts'
 import type { MetricDefinition } from '../../src/server/metrics/metric-definition.ts'
 import { MEMORY_READERS, TASK_METRICS } from '../../src/server/metrics/node-metrics.ts'
 import { NO_SCRAPE } from '../server/metrics/no-scrape.ts'
-import { TimerStage } from './timers/timer-stage.ts'
+import { WiredTimers } from './timers/wired-timers.ts'
 
 async function start() {
-  const stage = await new TimerStage({ nodes: 1 }).start()
-  const { server } = stage.leader
+  const wired = await new WiredTimers({ nodes: 1 }).start()
+  const { server } = wired.leader
   const broker = server!.broker!
   const checkpoint = vi.spyOn(server!.directory, 'checkpoint')
   return {
-    stage,
-    virtual: stage.virtual,
+    wired,
+    stage: wired.stage,
     broker,
     checkpoint,
     intervalMs: broker.settings.checkpointIntervalMs,
@@ -28,30 +28,30 @@ async function samplesOf(broker: BrokerNode, { samples }: MetricDefinition) {
 
 describe('the background work of a broker', () => {
   it('a checkpoint outlasts its interval -> no other begins, and a stop waits for it', async () => {
-    const { stage, virtual, checkpoint, intervalMs } = await start()
-    const node = stage.leader
+    const { wired, stage, checkpoint, intervalMs } = await start()
+    const node = wired.leader
     const disk = deferred<void>()
     checkpoint.mockReturnValueOnce(disk.promise)
-    await virtual.pass(3 * intervalMs)
+    await stage.pass(3 * intervalMs)
     node.stop()
-    await virtual.pass(5_000)
+    await stage.pass(5_000)
     expect([checkpoint.mock.calls.length, node.currentIncarnation === null]).toEqual([1, false])
     disk.resolve()
-    await virtual.pass(1_000)
+    await stage.pass(1_000)
     expect([checkpoint.mock.calls.length, node.currentIncarnation === null]).toEqual([2, true])
   })
 
   it('an assertion fails in a checkpoint -> the process ends', async () => {
-    const { virtual, broker, checkpoint, intervalMs } = await start()
+    const { stage, broker, checkpoint, intervalMs } = await start()
     const fail = vi.spyOn(broker.environment.process, 'fail').mockReturnValue()
     const error = new AssertionError('broken')
     checkpoint.mockRejectedValue(error)
-    await virtual.pass(intervalMs)
+    await stage.pass(intervalMs)
     expect(fail.mock.calls).toEqual([['the background task log-checkpoint stopped', error]])
   })
 
   it('checkpoints fail, then succeed -> the metrics show both', async () => {
-    const { virtual, broker, checkpoint, intervalMs } = await start()
+    const { stage, broker, checkpoint, intervalMs } = await start()
     const { log, clock } = broker.environment
     const read = () =>
       Promise.all(
@@ -63,12 +63,12 @@ describe('the background work of a broker', () => {
       )
     vi.spyOn(log, 'error').mockReturnValue()
     checkpoint.mockRejectedValue(new Error('EIO'))
-    await virtual.pass(2 * intervalMs)
+    await stage.pass(2 * intervalMs)
     const [failures, , retryingSeconds] = await read()
     expect([failures, Math.floor((1_000 * retryingSeconds!) / intervalMs)]).toEqual([2, 1])
     checkpoint.mockRestore()
     const repairedAtMs = clock.wallMs()
-    await virtual.pass(intervalMs + 100)
+    await stage.pass(intervalMs + 100)
     expect(await read()).toEqual([
       2,
       expect.toSatisfy((seconds) => 1_000 * seconds > repairedAtMs),

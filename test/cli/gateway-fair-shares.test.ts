@@ -1,4 +1,5 @@
 // How places, turns and logins are divided, without sockets.
+
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { type Deferred, deferred } from '../../src/base/async/deferred.ts'
 import { FairSet } from '../../src/base/fair-set.ts'
@@ -12,8 +13,8 @@ import { type Credentials, identityOf, idOf } from '../../src/server/gateway/cre
 import { FairTurns } from '../../src/server/gateway/fair-turns.ts'
 import { sourceOf } from '../../src/server/gateway/http-server.ts'
 import { type Sender, TokenRouters } from '../../src/server/gateway/token-routers.ts'
+import { nextTurn } from '../support/promises.ts'
 
-const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 const base64 = (value: object): string => Buffer.from(JSON.stringify(value)).toString('base64url')
 const tokenOf = (user: string, key: string | undefined, serial: number = 0): Credentials => ({
   token: `${base64({ alg: 'HS256', kid: 'vltava.v1' })}.${base64({ sub: `User:${user}`, scopes: [{ key }, { key }] })}.${serial}`,
@@ -51,7 +52,7 @@ it('FairTurns: slow tasks hold all turns and the inner spare ones -> a new calle
     turns.add(task, [task[0]!, task[1]!])
   expect([...ends.keys()]).toEqual(['ax1', 'ax2', 'au1', 'av1', 'aw1', 'bx1'])
   for (const task of ['ax1', 'ax2']) ends.get(task)!.resolve()
-  await settle()
+  await nextTurn()
   expect([...ends.keys()].slice(6)).toEqual(['ax3', 'az1'])
 })
 
@@ -84,10 +85,10 @@ it('passwords to hash at the same time -> one at a time', async () => {
   })
   const params = { salt: new Uint8Array(1), iterations: 4_096 }
   const [first] = ['a', 'b', 'c'].map((password) => hashing.stretch('SHA-256', password, params))
-  await settle()
+  await nextTurn()
   expect(ends).toHaveLength(1)
   ends[0]!.resolve(Uint8Array.of(7))
-  await settle()
+  await nextTurn()
   expect([await first, ends.length]).toEqual([Uint8Array.of(7), 2])
 })
 

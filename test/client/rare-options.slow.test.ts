@@ -1,4 +1,5 @@
 // Public methods and options that the tests of their features have no use for.
+
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { WebSocket } from 'ws'
 import { type Client, text, VltavaError } from '../../src/client/node.ts'
@@ -8,9 +9,9 @@ import {
 } from '../../src/client/reader/reader-options.ts'
 import { type CreateReaderOptions, createReader, type Reader } from '../../src/client/reader.ts'
 import { RecordingLog, type StartClusterOptions, startCluster } from '../../src/testing/index.ts'
+import { toArray } from '../support/promises.ts'
 import { holdTransaction } from './admin/held-transaction.ts'
-import { KINDS, startStage } from './table/stage.ts'
-import { toArray } from './typed/stage.ts'
+import { KINDS, startTables } from './table/tables.ts'
 
 async function setUp(options: StartClusterOptions = {}) {
   const cluster = await startCluster({ brokers: 1, ...options })
@@ -173,12 +174,12 @@ it('batch.sizeBytes: the stored size, after compression', async () => {
 it.each(KINDS)(
   'a table of a %s that is cut off -> onProblem, and entries() keeps the last values',
   async (kind) => {
-    const stage = await startStage(kind)
-    await stage.write({ b: '2', a: '1' })
+    const tables = await startTables(kind)
+    await tables.write({ b: '2', a: '1' })
     const problems: unknown[] = []
-    const table = await stage.open({ onProblem: (problem) => void problems.push(problem) })
-    stage.cutOff()
-    await stage.virtual.until(() => problems.length > 0)
+    const table = await tables.open({ onProblem: (problem) => void problems.push(problem) })
+    tables.cutOff()
+    await tables.stage.until(() => problems.length > 0)
     expect(problems[0]).toMatchObject({ partition: 0, error: expect.any(VltavaError) })
     expect([...table.entries()]).toEqual(Object.entries({ a: '1', b: '2' }))
   },

@@ -3,7 +3,7 @@ import { resolveCreateReaderOptions } from '../../src/client/reader/reader-optio
 import { type Client, RetryLater, text } from '../../src/index.ts'
 import { startCluster } from '../../src/testing/index.ts'
 import { RecordingLog } from '../../src/testing/process/recording-log.ts'
-import { toArray } from './typed/stage.ts'
+import { toArray } from '../support/promises.ts'
 
 /** Hides a wrong argument from the compiler, as plain JavaScript does. */
 const js = (value: unknown): never => value as never

@@ -4,11 +4,11 @@ import { eraseKeys } from '../../src/formats/protocol/keys/erasure-apis.ts'
 import { append } from '../../src/formats/protocol/keys/key-apis.ts'
 import { bytes } from '../../src/index.ts'
 import { DATA_DIR } from '../../src/testing/simulation/simulated-cluster.ts'
-import { tap } from '../client/keys/stage.ts'
-import { toArray } from '../client/typed/stage.ts'
+import { tap } from '../client/keys/scene.ts'
 import { filesContaining } from '../io/storage/file-search.ts'
-import { FEW_INTERNAL_PARTITIONS } from '../scenarios/recovery/stage.ts'
-import { type HttpStage, playHttp } from './stage.ts'
+import { FEW_INTERNAL_PARTITIONS } from '../scenarios/recovery/operator.ts'
+import { toArray } from '../support/promises.ts'
+import { type HttpScene, playHttp } from './stage.ts'
 
 const S = 't/streams/s'
 const ERASING = { eraseExpired: true }
@@ -17,26 +17,26 @@ const OPTIONS = { settings: FEW_INTERNAL_PARTITIONS }
 const ttl = (seconds: number) => ({ 'stream-ttl': String(seconds) })
 
 /** The data that a native reader of the key gets. */
-async function history({ client }: HttpStage, key: string): Promise<string> {
+async function history({ client }: HttpScene, key: string): Promise<string> {
   const records = await toArray(client.topic('t', { value: bytes() }).records({ keys: [key], follow: false }))
   return records.map(({ value }) => new TextDecoder().decode(value)).join('')
 }
 
 describe('erasure', () => {
   it('HTTP-14: a stream is deleted and created again while a replica is down -> only the old data goes, on every replica', () =>
-    playHttp({ settings: { 'log.journal.checkpoint.interval.ms': 1_000 } }, async (stage) => {
-      const { gateway, virtual, followers, sleep } = stage
-      const { nodes } = virtual.cluster
+    playHttp({ settings: { 'log.journal.checkpoint.interval.ms': 1_000 } }, async (scene) => {
+      const { gateway, stage, followers, sleep } = scene
+      const { nodes } = stage
       const nodeCount = (value: string) =>
         nodes.filter(({ disk }) => filesContaining(disk.fileSystem, DATA_DIR, [value]).length > 0).length
       const one = gateway()
       await one.put(S, 'old secret')
       await sleep(500)
-      virtual.cluster.node(followers[0]).kill()
+      stage.node(followers[0]).kill()
       expect((await one.call('DELETE', S)).status).toBe(204)
       await one.put(S, 'new data')
-      expect(await history(stage, 's')).toBe('new data')
-      virtual.cluster.node(followers[0]).start()
+      expect(await history(scene, 's')).toBe('new data')
+      stage.node(followers[0]).start()
       await sleep(5_000)
       for (const clock of [one.clock, ...nodes.map((node) => node.currentIncarnation!.clock)])
         clock.jumpWall(86_400_000)
@@ -134,13 +134,13 @@ describe('erasure', () => {
   )
 
   it('the cluster is unreachable -> close does not wait for it', () =>
-    playHttp({}, async ({ gateway, virtual, sleep, timed }) => {
+    playHttp({}, async ({ gateway, stage, sleep, timed }) => {
       const one = gateway(ERASING)
-      virtual.network.partition([[one.name], virtual.cluster.nodes.map(({ name }) => name)])
+      stage.network.partition([[one.name], stage.nodes.map(({ name }) => name)])
       await one.get('/')
       await sleep(100)
       expect((await timed(one.handler.close()))[1]).toBeLessThan(100)
-      virtual.network.heal()
+      stage.network.heal()
     }))
 
   it('the topic of the streams comes later -> a warning, and the erasures start then', () =>

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Client } from '../../src/client/client.ts'
 import { createSharedState, Router } from '../../src/http/router.ts'
-import { range } from '../client/keys/stage.ts'
+import { range } from '../client/keys/scene.ts'
 import { type Caller, EventReader, ORIGIN, playHttp, RECORDS, TEXT } from './stage.ts'
 
 const ADA = { authorization: 'Bearer ada' }
@@ -72,20 +72,20 @@ describe('HTTP-12: bodies', () => {
   ])(
     "a caller's writes wait for a silent leader, %s a key index -> another caller writes elsewhere",
     (_, indexed) =>
-      playHttp({ partitions: 2, configs: { 'key.index': indexed } }, async (stage) => {
-        const { gateway, virtual, leader, sleep, timed } = stage
+      playHttp({ partitions: 2, configs: { 'key.index': indexed } }, async (scene) => {
+        const { gateway, stage, leader, sleep, timed } = scene
         const one = gateway(RECORDS, { bootstrapNodes: [1] })
         const keys = new Map<number, string>()
         for (const key of 'abcdef')
           keys.set((await one.post(`t/records?key=${key}`, '1')).json.partition, key)
-        virtual.network.blockOneWay(one.name, `node-${leader}`)
+        stage.network.blockOneWay(one.name, `node-${leader}`)
         const stuck = FILLING_SIZES.map((size) =>
           one.post(`t/records?key=${keys.get(0)}`, new Uint8Array(size), ADA),
         )
         await sleep(2_000)
         const [{ status }, tookMs] = await timed(one.post(`t/records?key=${keys.get(1)}`, MEGABYTE, BOB))
         expect([status, tookMs < 500]).toEqual([200, true])
-        virtual.network.heal()
+        stage.network.heal()
         expect((await Promise.all(stuck)).some(({ code }) => code === 'BUSY')).toBe(true)
       }),
   )
@@ -132,7 +132,7 @@ describe('HTTP-12: pages', () => {
 })
 
 it("a quota holds back one caller's reads -> a caller with another client reads from the same leader at once", () =>
-  playHttp({}, async ({ virtual, client, send, sleep, timed }) => {
+  playHttp({}, async ({ stage, client, send, sleep, timed }) => {
     const shared = createSharedState(10)
     const routerOf = (own: Client) =>
       new Router({
@@ -144,7 +144,7 @@ it("a quota holds back one caller's reads -> a caller with another client reads 
     await send('x'.repeat(10_000))
     await client.admin.quotas.set({ clientId: 'throttled' }, { consumer_byte_rate: 1_024 })
     await sleep(500)
-    const throttled = routerOf(virtual.cluster.client({ options: { clientId: 'throttled' } }).client)
+    const throttled = routerOf(stage.newClient({ options: { clientId: 'throttled' } }))
     const other = routerOf(client)
     await read(throttled, 'ada')
     const waiting = range(100).map(() => read(throttled, 'ada'))

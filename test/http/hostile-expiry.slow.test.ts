@@ -1,12 +1,13 @@
 // Records that a plain producer writes to the topic of the streams, or to that of their timers.
+
 import { describe, expect, it } from 'vitest'
 import { createLog } from '../../src/base/logger-adapter.ts'
 import { getKeys } from '../../src/formats/protocol/keys/key-apis.ts'
 import { bytes, type ProducerRecord, text, VltavaError } from '../../src/index.ts'
-import { range, tap } from '../client/keys/stage.ts'
-import { toArray } from '../client/typed/stage.ts'
-import { FEW_INTERNAL_PARTITIONS } from '../scenarios/recovery/stage.ts'
-import { type HttpStage, playHttp } from './stage.ts'
+import { range, tap } from '../client/keys/scene.ts'
+import { FEW_INTERNAL_PARTITIONS } from '../scenarios/recovery/operator.ts'
+import { toArray } from '../support/promises.ts'
+import { type HttpScene, playHttp } from './stage.ts'
 
 const OPTIONS = { settings: FEW_INTERNAL_PARTITIONS }
 const ID = 'hostile-id-0'
@@ -99,13 +100,13 @@ const HOSTILE: readonly (readonly [
   ],
 ]
 
-async function storedPaths({ client }: HttpStage, keys = ['before', 'after']): Promise<unknown[]> {
+async function storedPaths({ client }: HttpScene, keys = ['before', 'after']): Promise<unknown[]> {
   const records = await toArray(client.topic('t', { value: bytes() }).records({ keys, follow: false }))
   return records.map(({ key }) => key)
 }
 
 /** Starts a gateway that erases, and creates the stream `before`, which expires after 11 seconds. */
-async function begin({ gateway, sleep }: HttpStage) {
+async function begin({ gateway, sleep }: HttpScene) {
   const logged: { readonly event: string; readonly topic: unknown }[] = []
   const log = createLog((_level, event, fields) => void logged.push({ event, topic: fields['topic'] }))
   const one = gateway({ eraseExpired: true }, { options: { log } })

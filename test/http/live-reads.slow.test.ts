@@ -2,7 +2,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { Client } from '../../src/client/client.ts'
 import { fetch, read } from '../../src/formats/protocol/fetch.ts'
 import { getKeys } from '../../src/formats/protocol/keys/key-apis.ts'
-import { range, tap } from '../client/keys/stage.ts'
+import { range, tap } from '../client/keys/scene.ts'
 import { CLOSE, EventReader, JSON_BODY, playHttp, RECORDS } from './stage.ts'
 
 const S = 't/streams/s'
@@ -22,7 +22,7 @@ describe('live reads', () => {
     }))
 
   it('HTTP-12: readers of 1,000 streams arrive one by one, and the leader is killed -> few consumers, and each gets its own data once', () =>
-    playHttp({}, async ({ gateway, virtual, leader, sleep }) => {
+    playHttp({}, async ({ gateway, stage, leader, sleep }) => {
       const consumers = vi.spyOn(Client.prototype, 'consumer')
       onTestFinished(() => consumers.mockRestore())
       const openCount = () => consumers.mock.results.filter(({ value }) => !value.isClosed).length
@@ -36,7 +36,7 @@ describe('live reads', () => {
       }
       await Promise.all(paths.map((path) => one.post(path, `${path} `)))
       expect(openCount()).toBeLessThan(1_000 / 32)
-      virtual.cluster.node(leader).kill()
+      stage.node(leader).kill()
       await Promise.all(paths.map((path) => one.post(path, 'again')))
       await sleep(500)
       expect(readers.map(({ data }) => data.join(''))).toEqual(paths.map((path) => `${path} again`))
@@ -266,16 +266,16 @@ describe('live reads', () => {
     }))
 
   it('HTTP-12: reads wait for a silent leader -> those of other partitions pass', () =>
-    playHttp({ partitions: 2 }, async ({ gateway, virtual, leader, sleep, timed }) => {
+    playHttp({ partitions: 2 }, async ({ gateway, stage, leader, sleep, timed }) => {
       const one = gateway(RECORDS, { bootstrapNodes: [1] })
       await one.get('t/records')
-      virtual.network.blockOneWay(`node-${leader}`, one.name)
+      stage.network.blockOneWay(`node-${leader}`, one.name)
       const waiting = range(100).map(() => one.get('t/records?partition=0'))
       await sleep(100)
       const [{ status }, tookMs] = await timed(one.get('t/records?partition=1'))
       expect([status, tookMs < 100]).toEqual([200, true])
       expect(new Set((await Promise.all(waiting)).map((result) => result.status))).toEqual(new Set([503]))
-      virtual.network.heal()
+      stage.network.heal()
     }))
 
   it('HTTP-13: a quiet event stream -> headers against buffering, a comment every 15 s, and an end within 60 s', () =>

@@ -6,7 +6,7 @@ import { deferred } from '../../src/base/async/deferred.ts'
 import type { Gateway } from '../../src/server/gateway/gateway.ts'
 import { type EmbeddedBroker, startBroker } from '../../src/server/start-broker.ts'
 import { startGateway } from '../cli/gateway-support.ts'
-import { range } from '../client/keys/stage.ts'
+import { range } from '../client/keys/scene.ts'
 import { makeDirectory, removeDirectory } from '../end-to-end/command.ts'
 
 interface Row {

@@ -9,7 +9,7 @@ import { append } from '../../src/formats/protocol/keys/key-apis.ts'
 import type { Gateway } from '../../src/server/gateway/gateway.ts'
 import { type EmbeddedBroker, startBroker } from '../../src/server/start-broker.ts'
 import { bearer, startGateway } from '../cli/gateway-support.ts'
-import { tap } from '../client/keys/stage.ts'
+import { tap } from '../client/keys/scene.ts'
 import { makeDirectory, removeDirectory } from '../end-to-end/command.ts'
 import { playHttp, producer, RECORDS, TEXT } from './stage.ts'
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { json, text } from '../../src/index.ts'
 import { holdTransaction } from '../client/admin/held-transaction.ts'
-import { range } from '../client/keys/stage.ts'
+import { range } from '../client/keys/scene.ts'
 import { LINES, PLAIN, stored, valuesOf } from './records-fixtures.ts'
 import { JSON_BODY, playHttp, RECORDS } from './stage.ts'
 
@@ -95,14 +95,14 @@ describe('POST /records', () => {
     ['with', {}],
     ['without', PLAIN],
   ])('a topic %s an index: the responses are lost -> 504; no broker is reachable -> 503', (_, options) =>
-    playHttp(options, async ({ gateway, virtual, leader }) => {
+    playHttp(options, async ({ gateway, stage, leader }) => {
       const one = gateway(RECORDS)
       await one.post('t/records', 'first')
-      virtual.network.blockOneWay(`node-${leader}`, one.name)
+      stage.network.blockOneWay(`node-${leader}`, one.name)
       expect(await one.post('t/records', 'unknown')).toMatchObject({ status: 504, json: { definite: false } })
       expect(await stored(gateway(RECORDS))).toEqual(['first', 'unknown'])
       const cutOff = gateway(RECORDS)
-      virtual.network.partition([[cutOff.name], virtual.cluster.nodes.map(({ name }) => name)])
+      stage.network.partition([[cutOff.name], stage.nodes.map(({ name }) => name)])
       const refused = await cutOff.post('t/records', 'never')
       expect(refused).toMatchObject({
         status: 503,
@@ -110,7 +110,7 @@ describe('POST /records', () => {
         json: { definite: true },
       })
       expect(refused.text).not.toContain('node-')
-      virtual.network.heal()
+      stage.network.heal()
     }),
   )
 })

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { append } from '../../src/formats/protocol/keys/key-apis.ts'
 import { text } from '../../src/index.ts'
-import { connectionLost, tap } from '../client/keys/stage.ts'
-import { toArray } from '../client/typed/stage.ts'
+import { connectionLost, tap } from '../client/keys/scene.ts'
+import { toArray } from '../support/promises.ts'
 import { LINES, PLAIN, stored, valuesOf } from './records-fixtures.ts'
 import { type Caller, JSON_BODY, playHttp, RECORDS, UNCLEAN } from './stage.ts'
 
@@ -72,11 +72,11 @@ describe('POST /records', () => {
     }))
 
   it('HTTP-01: one Idempotency-Key at two gateways, across a failover -> stored once, with the same receipt', () =>
-    playHttp({}, async ({ gateway, virtual, leader }) => {
+    playHttp({}, async ({ gateway, stage, leader }) => {
       const send = (caller: Caller) =>
         caller.post('t/records?key=a', '1\n2', { ...LINES, 'idempotency-key': 'event-1' })
       const [first, second] = await Promise.all([send(gateway(RECORDS)), send(gateway(RECORDS))])
-      virtual.cluster.node(leader).kill()
+      stage.node(leader).kill()
       const late = gateway(RECORDS)
       expect((await send(late)).json).toMatchObject([
         { offset: 0, duplicate: true },
@@ -138,13 +138,13 @@ describe('GET /records', () => {
     }))
 
   it('HTTP-06: an unclean election loses offsets that a reader has only skipped -> 410, not a missed record', () =>
-    playHttp(UNCLEAN, async ({ gateway, virtual, leader, followers, observer, starve }) => {
+    playHttp(UNCLEAN, async ({ gateway, stage, leader, followers, observer, starve }) => {
       const one = gateway(RECORDS)
       await one.post('t/records?key=a', '1')
       starve(...followers, observer)
       await one.post('t/records?key=other', 'lost')
       const { offset } = await one.get('t/records?key=a')
-      virtual.cluster.node(leader).kill()
+      stage.node(leader).kill()
       expect((await one.post('t/records?key=a', '2')).json.offset).toBe(1)
       expect(await one.get(`t/records?key=a&offset=${offset}`)).toMatchObject({ status: 410 })
     }))

@@ -18,7 +18,7 @@ describe('a repeated Idempotency-Key', () => {
   it.each(METHODS)(
     'HTTP-01: %s with each condition, after each change and a failover -> the first outcome',
     (method) =>
-      playHttp({}, async ({ gateway, virtual, leader }) => {
+      playHttp({}, async ({ gateway, stage, leader }) => {
         const one = gateway(RECORDS)
         const sent: { key: string; headers: object; first: Result }[] = []
         for (const condition of CONDITIONS)
@@ -45,7 +45,7 @@ describe('a repeated Idempotency-Key', () => {
           expect((await caller.get('t/records')).json).toEqual(before)
         }
         await repeatAll(one)
-        virtual.cluster.node(leader).kill()
+        stage.node(leader).kill()
         await repeatAll(gateway(RECORDS))
       }),
   )

@@ -5,7 +5,7 @@ import type {
   SimulatedClient,
   SimulatedClientOptions,
 } from '../../src/testing/simulation/simulated-cluster.ts'
-import { play, type Stage, type StageOptions } from '../scenarios/reads/stage.ts'
+import { play, type Scene, type SceneOptions } from '../scenarios/reads/scene.ts'
 
 export const ORIGIN = 'https://app.example.com'
 export const TEXT = { 'content-type': 'text/plain' }
@@ -145,7 +145,7 @@ export type Gateway = Caller & SimulatedClient
 
 type GatewayOptions = Partial<HandlerOptions> | ((client: Client) => Partial<HandlerOptions>)
 
-export interface HttpStage extends Stage {
+export interface HttpScene extends Scene {
   /** A new handler with a client of its own. */
   readonly gateway: (options?: GatewayOptions, client?: SimulatedClientOptions) => Gateway
   /** Lets a follower lead, while the old leader and its clients learn nothing of it. */
@@ -154,17 +154,17 @@ export interface HttpStage extends Stage {
 
 export const RECORDS = { topics: ['t'], streams: [] }
 
-export const UNCLEAN: StageOptions = {
+export const UNCLEAN: SceneOptions = {
   configs: { 'min.insync.replicas': '1', 'unclean.leader.election.enable': 'true' },
   settings: { 'replica.lag.time.max.ms': 2_000 },
 }
 
 /** At its end, `play` checks that no client has a timer left, and the handlers use their clients' clocks. */
-export function playHttp(options: StageOptions, scene: (stage: HttpStage) => Promise<void>): Promise<void> {
-  return play({ ...options, configs: { 'key.index': 'true', ...options.configs } }, async (stage) => {
-    const { cluster, network } = stage.virtual
+export function playHttp(options: SceneOptions, body: (scene: HttpScene) => Promise<void>): Promise<void> {
+  return play({ ...options, configs: { 'key.index': 'true', ...options.configs } }, async (scene) => {
+    const { cluster, network } = scene.stage
     const handlers: Handler[] = []
-    const gateway: HttpStage['gateway'] = (given = {}, clientOptions = {}) => {
+    const gateway: HttpScene['gateway'] = (given = {}, clientOptions = {}) => {
       const made = cluster.client(clientOptions)
       const own = typeof given === 'function' ? given(made.client) : given
       const defaults = { client: made.client, streams: ['t'], authorize: () => true, eraseExpired: false }
@@ -172,16 +172,16 @@ export function playHttp(options: StageOptions, scene: (stage: HttpStage) => Pro
       return Object.assign(new Caller(handlers.at(-1)!), made)
     }
     const deposeLeader = async (): Promise<void> => {
-      const old = `node-${stage.leader}`
+      const old = `node-${scene.leader}`
       const rest = cluster.nodes.map(({ name }) => name).filter((name) => name !== old)
       network.partition([[old], rest])
       for (const other of rest) network.breakChannels(old, other)
       const { admin } = cluster.client({ bootstrapNodes: [1] }).client
-      await admin.electLeaders({ topic: 't', election: { kind: 'replica', replica: stage.followers[0] } })
-      await stage.sleep(10)
+      await admin.electLeaders({ topic: 't', election: { kind: 'replica', replica: scene.followers[0] } })
+      await scene.sleep(10)
     }
-    await scene({ ...stage, gateway, deposeLeader })
+    await body({ ...scene, gateway, deposeLeader })
     await Promise.all(handlers.map((handler) => handler.close()))
-    await stage.sleep(100)
+    await scene.sleep(100)
   })
 }

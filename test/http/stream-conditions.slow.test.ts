@@ -71,13 +71,13 @@ describe('max.message.bytes', () => {
     }))
 
   it('the largest default batch of the official producers -> one record, which a new leader has too', () =>
-    playHttp({}, async ({ gateway, virtual, leader, client }) => {
+    playHttp({}, async ({ gateway, stage, leader, client }) => {
       // Messages of one byte up to just below 1 MiB, and then one of 1 MiB.
       const body = `[${'1,'.repeat(2 ** 20 - 1)}"${'x'.repeat(2 ** 20 - 2)}"]`
       const one = gateway()
       await one.put(S, undefined, JSON_BODY)
       expect((await one.post(S, body, { ...JSON_BODY, ...producer('p', 0, 0) })).status).toBe(200)
-      virtual.cluster.node(leader).kill()
+      stage.node(leader).kill()
       expect((await gateway().get(S)).text === body).toBe(true)
       const { records } = await client.read({ topic: 't', from: 1 })
       expect(records.map(({ value }) => value!.length)).toEqual([body.length])

@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest'
 import { getKeys } from '../../src/formats/protocol/keys/key-apis.ts'
 import { json, text } from '../../src/index.ts'
 import { RandomStreams } from '../../src/testing/process/random-choices.ts'
-import { range, tap } from '../client/keys/stage.ts'
-import { toArray } from '../client/typed/stage.ts'
-import { FEW_INTERNAL_PARTITIONS } from '../scenarios/recovery/stage.ts'
+import { range, tap } from '../client/keys/scene.ts'
+import { FEW_INTERNAL_PARTITIONS } from '../scenarios/recovery/operator.ts'
+import { toArray } from '../support/promises.ts'
 import { sweepCount } from '../support/sweeps.ts'
 import { CLOSE, type Gateway, JSON_BODY, parseEvents, playHttp, producer, UNCLEAN } from './stage.ts'
 
@@ -15,7 +15,7 @@ describe('writes', () => {
   it.each(range(sweepCount(6)))(
     'HTTP-01: seed %i: three producers at two gateways, with broken connections and killed brokers -> each append once, in order',
     (seed) =>
-      playHttp({ seed }, async ({ gateway, virtual, sleep }) => {
+      playHttp({ seed }, async ({ gateway, stage, sleep }) => {
         const random = new RandomStreams(seed).stream('test')
         const gateways = [gateway(), gateway()]
         const any = (): Gateway => gateways[random.below(2)]!
@@ -24,8 +24,8 @@ describe('writes', () => {
         const faults = (async () => {
           for (let round = 0; !isDone && round < 100; round++) {
             await sleep(100 + random.below(300))
-            const node = virtual.cluster.node(2 + random.below(4))
-            virtual.network.breakChannels(any().name, node.name)
+            const node = stage.node(2 + random.below(4))
+            stage.network.breakChannels(any().name, node.name)
             if (random.below(2) === 0) continue
             node.kill()
             await sleep(1_500)
@@ -133,7 +133,7 @@ describe('writes', () => {
 
 describe('offsets', () => {
   it('HTTP-06: an unclean election loses an append, and another takes its place -> 410, also for a live reader', () =>
-    playHttp(UNCLEAN, async ({ gateway, virtual, leader, followers, observer, starve, sleep }) => {
+    playHttp(UNCLEAN, async ({ gateway, stage, leader, followers, observer, starve, sleep }) => {
       const one = gateway()
       await one.put(S, 'a')
       const events = await gateway().listen(S)
@@ -141,7 +141,7 @@ describe('offsets', () => {
       const { offset } = await one.post(S, 'lost')
       const { headers } = await one.get(S)
       await sleep(100)
-      virtual.cluster.node(leader).kill()
+      stage.node(leader).kill()
       expect(await one.get(`${S}?offset=${offset}`)).toMatchObject(GONE)
       for (const data of ['kept', 'more']) {
         await one.post(S, data)

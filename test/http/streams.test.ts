@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { append } from '../../src/formats/protocol/keys/key-apis.ts'
 import { bytes } from '../../src/index.ts'
-import { connectionLost, tap } from '../client/keys/stage.ts'
+import { connectionLost, tap } from '../client/keys/scene.ts'
 import { CLOSE, playHttp, producer } from './stage.ts'
 
 const S = 't/streams/s'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { range } from '../client/keys/stage.ts'
+import { range } from '../client/keys/scene.ts'
 import { itRefusesAbandonedBody, itRefusesParsedBodies, S, streamOf } from './partial-bodies.ts'
 import { CLOSE, playHttp } from './stage.ts'
 

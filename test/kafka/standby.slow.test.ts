@@ -16,6 +16,7 @@ import { createPartitionsApi, createTopicsApi } from '../../src/formats/kafka-wi
 import { REDIRECT_PAUSE_MS } from '../../src/kafka/data/standby-reads.ts'
 import { KafkaService } from '../../src/kafka/listener/kafka-service.ts'
 import { KAFKA_ERRORS } from '../../src/kafka/serving/kafka-errors.ts'
+import { imageOn } from '../scenarios/recovery/operator.ts'
 import { Regions } from '../scenarios/standby/regions.ts'
 import { offsetsIn } from './data/calls.ts'
 import type { Sent } from './kafka-socket.ts'
@@ -41,7 +42,7 @@ async function start() {
   await regions.untilPoint()
   const leader = regions.leaderOf('orders')
   const partition = () => {
-    const { topics, topicIds } = regions.stage.imageOn(leader)
+    const { topics, topicIds } = imageOn(regions.stage, leader)
     return topics.get(topicIds.get('orders')!)!.partitions[0]!
   }
   return { regions, connect, write, leader, partition }
@@ -93,13 +94,13 @@ describe('client.rack of a standby', () => {
     const kafka = connect(leader)
     expect(await fetch(kafka, { fetchOffset: 0 }, session)).toEqual(REDIRECT)
     expect(await fetch(kafka, { fetchOffset: 0 }, session)).toEqual([0])
-    await regions.virtual.pass(REDIRECT_PAUSE_MS)
+    await regions.stage.pass(REDIRECT_PAUSE_MS)
     expect(await fetch(kafka, { fetchOffset: 0 }, session)).toEqual(REDIRECT)
   })
 
   it('the standby lacks the offset -> no redirect, also after a long idle time', async () => {
     const { regions, connect, write, leader } = await start()
-    await regions.virtual.pass(2 * LAG_MAX_MS)
+    await regions.stage.pass(2 * LAG_MAX_MS)
     regions.setBlocked(true)
     await write()
     await write()
@@ -130,7 +131,7 @@ describe('client.rack of a standby', () => {
     // The leader's high watermark reaches the standby behind the records that are on the link already.
     for (let passedMs = 0; passedMs < 3 * LAG_MAX_MS; passedMs += 500) {
       await fetch(kafka, { fetchOffset: 0 })
-      await regions.virtual.pass(500)
+      await regions.stage.pass(500)
     }
     expect(await fetch(kafka, { fetchOffset: 1 })).toEqual(BACK_TO_LEADER)
     expect(await fetch(connect(leader), { fetchOffset: 1 })).toContain(1)
@@ -158,7 +159,7 @@ describe('a standby in the metadata', () => {
     expect(topics[0]!.partitions[0]!.replicaNodes).toEqual(replicas)
 
     regions.stage.kill(STANDBY)
-    await regions.virtual.until(
+    await regions.stage.until(
       () => regions.stage.node(leader).server!.broker!.image.brokers.get(STANDBY)!.fenced,
     )
     expect(await listed(java)).toMatchObject({ replicaNodes: replicas, offlineReplicas: [] })
@@ -170,7 +171,7 @@ describe('a standby in the metadata', () => {
     const node = regions.stage.node(STANDBY)
     regions.stage.kill(STANDBY)
     node.settings = { ...node.settings, 'broker.rack': rack }
-    await regions.stage.startNodes(STANDBY)
+    await regions.stage.start(STANDBY)
     await regions.untilPoint()
     const java = await asJava(connect(leader))
     expect((await listed(java)).replicaNodes).toEqual(partition().replicas)
@@ -242,7 +243,7 @@ describe("Kafka's admin requests that name a standby", () => {
     await connect(1).call(createTopicsApi, 7, { topics: [topic] })
     await regions.untilPoint()
     regions.stage.kill(3)
-    await regions.virtual.until(() => regions.leaderOf('single') === null)
+    await regions.stage.until(() => regions.leaderOf('single') === null)
     for (const electionType of [0, 1]) {
       const topicPartitions = [{ topic: 'single', partitions: [0] }]
       const { replicaElectionResults } = await connect(STANDBY).call(electLeadersApi, 2, {
@@ -251,7 +252,7 @@ describe("Kafka's admin requests that name a standby", () => {
       })
       expect(replicaElectionResults[0]!.partitionResult[0]!.errorCode).not.toBe(0)
     }
-    await regions.virtual.pass(30_000)
+    await regions.stage.pass(30_000)
     expect(regions.leaderOf('single')).toBeNull()
   })
 })

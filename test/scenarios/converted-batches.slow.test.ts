@@ -1,6 +1,6 @@
 // Variations of the tests in the quick file.
 import { describe, it } from 'vitest'
-import { checkConversion } from './converted-batches-stage.ts'
+import { checkConversion } from './converted-batches.ts'
 
 describe('a compacted topic that converts and stamps its batches', () => {
   it.each([['lz4', 'none']] as const)(

@@ -1,6 +1,6 @@
 // compression.type, LogAppendTime, idempotence and compaction together, on three nodes in virtual time.
 import { describe, it } from 'vitest'
-import { checkConversion } from './converted-batches-stage.ts'
+import { checkConversion } from './converted-batches.ts'
 
 describe('a compacted topic that converts and stamps its batches', () => {
   it.each([['gzip', 'lz4']] as const)(

@@ -1,7 +1,7 @@
 // One partition, written with acks 0, 1 and all at the same time, and a leader that is replaced without knowing it.
+
 import { describe, expect, it } from 'vitest'
-import { VirtualCluster } from './virtual-cluster.ts'
-import { lines, VirtualTopic } from './virtual-topic.ts'
+import { lines, startStage } from '../support/stage.ts'
 
 describe('REP-36: records of different acks in one partition', () => {
   it.each([1, 2, 3])(
@@ -9,15 +9,13 @@ describe('REP-36: records of different acks in one partition', () => {
     async (seed) => {
       // The leader's lease must outlast the writers' attempts to reach the other nodes.
       const settings = { 'broker.session.timeout.ms': 25_000 }
-      const virtual = new VirtualCluster({ seed, nodes: 3, settings })
-      const { nodes } = virtual.cluster
-      for (const node of nodes) node.start()
-      await virtual.untilAllReady()
-      const topic = await VirtualTopic.create(virtual, { name: 'mixed' })
+      const stage = await startStage({ seed, nodes: 3, settings })
+      const { nodes } = stage
+      const topic = await stage.createTopic({ name: 'mixed' })
       await topic.untilFull()
       const acksOf = [0, 1, 'all'] as const
       // One for each: a client that was not answered looks for another leader, and is slow to come back to this one.
-      const writers = acksOf.map((acks) => virtual.cluster.client({ name: `writer-${acks}` }))
+      const writers = acksOf.map((acks) => stage.cluster.client({ name: `writer-${acks}` }))
       /** In turns, so that records of each kind lie between those of the others. @returns what was acknowledged, by acks */
       const write = async (what: string, rounds: number): Promise<Record<string, string[]>> => {
         const acknowledged: Record<string, string[]> = { 0: [], 1: [], all: [] }
@@ -45,18 +43,18 @@ describe('REP-36: records of different acks in one partition', () => {
       const [old] = topic.leaders
       const others = nodes.filter((node) => node !== old)
       // The writers reach only the old leader, and the old leader no node.
-      virtual.network.partition([[old!.name], others.map((node) => node.name)])
-      virtual.network.partition([writers.map(({ name }) => name), others.map((node) => node.name)])
+      stage.network.partition([[old!.name], others.map((node) => node.name)])
+      stage.network.partition([writers.map(({ name }) => name), others.map((node) => node.name)])
       const during = await write('during', 3)
       expect(during['1']).toEqual(lines('during 1', 3))
       expect(during['all']).toEqual([])
-      await virtual.until(() => topic.leaders.some((node) => node !== old))
+      await stage.until(() => topic.leaders.some((node) => node !== old))
 
       const after = await topic.send(lines('after', 5))
       expect(after.acknowledged).toEqual(lines('after', 5))
       const lateEnd = topic.replicaOn(old!)!.log.logEndOffset
       expect(lateEnd).toBeGreaterThanOrEqual(12 + 3)
-      virtual.network.heal()
+      stage.network.heal()
       await topic.untilFull()
       const kept = await topic.readAll()
       // All of acks=all, in order and once.
@@ -66,7 +64,7 @@ describe('REP-36: records of different acks in one partition', () => {
       expect(kept).toHaveLength(17)
       const counted = nodes.map(({ server }) => server!.broker!.counters.topic(topic.id).truncatedRecords)
       expect(counted).toEqual(nodes.map((node) => (node === old ? lateEnd - 12 : 0)))
-      expect(virtual.failures).toEqual([])
+      expect(stage.failures).toEqual([])
     },
   )
 })

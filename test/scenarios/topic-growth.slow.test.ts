@@ -1,7 +1,8 @@
 // What one topic costs must not depend on how many others exist (ADR 81). A node keeps its topics and partitions in Maps,
 // so the steps of all Map iterators show every scan and every copy of them.
+
 import { expect, it, onTestFinished } from 'vitest'
-import { VirtualCluster } from './virtual-cluster.ts'
+import { startStage } from '../support/stage.ts'
 
 const SAMPLES = 21
 
@@ -18,10 +19,8 @@ function countMapSteps(): () => number {
 }
 
 it('eight times the topics -> nothing visits the other topics when one is created, written to and deleted', async () => {
-  const virtual = new VirtualCluster({ seed: 1, nodes: 1 })
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  const { client } = virtual.cluster.client()
+  const stage = await startStage({ seed: 1, nodes: 1 })
+  const client = stage.newClient()
   const producer = client.producer()
   const operations = {
     create: (name: string) => client.admin.createTopic({ name }),
@@ -34,14 +33,14 @@ it('eight times the topics -> nothing visits the other topics when one is create
   async function stepsAt(size: number): Promise<Record<string, number>> {
     while (count < size) {
       const names = Array.from({ length: 50 }, () => `topic-${count++}`)
-      await virtual.done(Promise.all(names.map((name) => operations.create(name))))
+      await stage.done(Promise.all(names.map((name) => operations.create(name))))
     }
     const medians: Record<string, number> = {}
     for (const [title, operation] of Object.entries(operations)) {
       const samples: number[] = []
       for (let i = 0; i < SAMPLES; i++) {
         const before = steps()
-        await virtual.done<unknown>(operation(`sample-${size}-${i}`))
+        await stage.done<unknown>(operation(`sample-${size}-${i}`))
         samples.push(steps() - before)
       }
       medians[title] = samples.sort((a, b) => a - b)[SAMPLES >> 1]!

@@ -1,11 +1,12 @@
 // Pins the work of everyday operations, summed over three brokers and a client on virtual time. If a change lowers a count, lower
 // it here. If it raises one, every record of every user pays for that, so look for another design first.
 // benchmarks/work/ counts the same in real processes, with system calls and allocated bytes.
+
 import { promiseHooks } from 'node:v8'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { json } from '../../src/client/node.ts'
 import { HaltableClock } from '../../src/testing/process/memory-process.ts'
-import { VirtualCluster } from './virtual-cluster.ts'
+import { type Stage, startStage } from '../support/stage.ts'
 
 /** Leaves room for changes of timing, which reorder simultaneous events. */
 const TOLERANCE = 0.04
@@ -60,37 +61,35 @@ it.each(LOADS)('work: $title -> as pinned', async ({ load, expected }) => {
 })
 
 async function countPerOperation({ worker, operations, intervalMs, isIdle = false }: Load) {
-  const virtual = new VirtualCluster({ seed: 1, nodes: 3 })
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  const topic = virtual.cluster.client().client.topic('orders', { value: json() })
-  await virtual.done(topic.create({ partitions: 6 }))
+  const stage = await startStage({ seed: 1, nodes: 3 })
+  const topic = stage.newClient().topic('orders', { value: json() })
+  await stage.done(topic.create({ partitions: 6 }))
   let [sent, acknowledged, handled] = [0, 0, 0]
   if (worker) topic[worker]('workers', () => void handled++, { from: 'beginning', concurrency: 10 })
   const send = () => topic.send(sent, { key: `k${sent++}` }).then(() => acknowledged++)
-  const drain = () => virtual.until(() => acknowledged === sent && (!worker || handled === sent))
+  const drain = () => stage.until(() => acknowledged === sent && (!worker || handled === sent))
   const run = async () => {
     for (let i = 0; i < operations; i++) {
       if (!isIdle) send().catch(expect.unreachable)
-      await (intervalMs === 0 ? drain() : virtual.pass(intervalMs))
+      await (intervalMs === 0 ? drain() : stage.pass(intervalMs))
     }
     await drain()
   }
   // Connections, fetch sessions, internal topics and the first checkpoints do not count.
   for (let i = 0; i < 60; i++) send().catch(expect.unreachable)
   await drain()
-  await virtual.pass(isIdle ? 90_000 : 15_000)
+  await stage.pass(isIdle ? 90_000 : 15_000)
 
-  const stopCounting = startCounting(virtual)
+  const stopCounting = startCounting(stage)
   await run()
   const totals = stopCounting()
-  expect(virtual.failures).toEqual([])
+  expect(stage.failures).toEqual([])
   return Object.fromEntries(
     Object.entries(totals).map(([name, total]) => [name, Number((total / operations).toPrecision(3))]),
   )
 }
 
-function startCounting({ network, cluster }: VirtualCluster) {
+function startCounting({ network, cluster }: Stage) {
   let [fileOperations, promises] = [0, 0]
   for (const { disk } of cluster.nodes)
     disk.extraDelayMs = () => {

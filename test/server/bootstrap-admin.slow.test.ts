@@ -7,7 +7,7 @@ import { VltavaError } from '../../src/model/errors.ts'
 import { readBootstrapAdmin } from '../../src/server/bootstrap-admin.ts'
 import { readConfig } from '../../src/server/config.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
-import { VirtualCluster } from '../scenarios/virtual-cluster.ts'
+import { Stage } from '../support/stage.ts'
 import { IS_WINDOWS } from '../support/system.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'vltava-admin-'))
@@ -78,10 +78,10 @@ describe('a cluster with a bootstrap admin', () => {
         return Promise.reject(new VltavaError('REQUEST_TIMED_OUT'))
       return request.call(this, api, ...rest)
     })
-    const virtual = new VirtualCluster({ seed: 1, nodes: 1, voters: 1, settings: settingsWith('first') })
-    virtual.cluster.node(1).start()
-    await virtual.untilAllReady()
-    const { image, tasks } = virtual.cluster.node(1).server!.broker!
+    const stage = new Stage({ seed: 1, nodes: 1, voters: 1, settings: settingsWith('first') })
+    stage.node(1).start()
+    await stage.untilAllReady()
+    const { image, tasks } = stage.node(1).server!.broker!
     expect([...image.users.keys()]).toEqual(['admin'])
     expect(tasks.monitor.totals.get('bootstrap-admin')?.failures).toBe(1)
   })

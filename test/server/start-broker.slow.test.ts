@@ -12,6 +12,7 @@ import { resolveBrokerOptions } from '../../src/server/start-broker.ts'
 import { SMALL_JOURNAL } from '../../src/testing/cluster/node-lifecycle.ts'
 import { TestCluster } from '../../src/testing/cluster/test-cluster.ts'
 import { writeCertificates } from '../support/certificates.ts'
+import { failure } from '../support/promises.ts'
 
 const SETTINGS = {
   ...SMALL_JOURNAL,
@@ -35,10 +36,6 @@ async function start(options: Partial<StartBrokerOptions> = {}): Promise<Embedde
 }
 
 const topicOf = (client: Client, name = 'events') => client.topic(name, { value: text() })
-const failure = (code: string, message: string | RegExp) => ({
-  code,
-  message: expect.stringMatching(message),
-})
 
 async function stored(client: Client, topic: string): Promise<string[]> {
   const { records } = await client.read({ topic })

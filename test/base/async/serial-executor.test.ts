@@ -5,9 +5,7 @@ import {
   ExecutorFullError,
   SerialExecutor,
 } from '../../../src/base/async/serial-executor.ts'
-
-/** Lets all callbacks of promises that are settled already run. */
-const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
+import { nextTurn } from '../../support/promises.ts'
 
 describe('SerialExecutor', () => {
   it('tasks given at once -> run one at a time, in order, with their results', async () => {
@@ -16,7 +14,7 @@ describe('SerialExecutor', () => {
     const results = ['a', 'b', 'c'].map((name) =>
       executor.run(async () => {
         steps.push(`${name} starts`)
-        await settle()
+        await nextTurn()
         steps.push(`${name} ends`)
         return name
       }),
@@ -70,7 +68,7 @@ describe('SerialExecutor', () => {
     const second = executor.run(async () => note('second'))
     const closed = executor.close().then(() => note('closed'))
     await expect(executor.run(async () => {})).rejects.toBeInstanceOf(ExecutorClosedError)
-    await settle()
+    await nextTurn()
     expect(steps).toEqual([])
     gate.resolve()
     await Promise.all([first, second, closed])

@@ -18,11 +18,11 @@ async function start(): Promise<readonly [WiredGroup, ShardWriter<number>]> {
   return [group, writer]
 }
 
-async function storedBatches({ virtual, store, coordinator }: WiredGroup): Promise<number[][]> {
+async function storedBatches({ stage, store, coordinator }: WiredGroup): Promise<number[][]> {
   const { log } = store.replicaOn(coordinator)!
   const range = { offset: 0, endOffset: log.logEndOffset, maxBytes: 1e6, atLeastOneBatch: true }
   const batches: number[][] = []
-  for (const bytes of await virtual.done(Promise.resolve(log.read(range))))
+  for (const bytes of await stage.done(Promise.resolve(log.read(range))))
     forEachBatch(bytes, (position, sizeBytes) => {
       const keys: number[] = []
       visitRecords(
@@ -38,49 +38,49 @@ describe('ShardWriter', () => {
   it('lazy writes and leadership checks -> share the next append in order, or get their own', async () => {
     const [group, writer] = await start()
     writer.writeLazily([1])
-    await group.virtual.pass(10)
+    await group.stage.pass(10)
     writer.write('a', [2])
     writer.writeLazily([3])
-    await group.virtual.done(writer.confirmLeadership(0))
+    await group.stage.done(writer.confirmLeadership(0))
     writer.writeLazily([4])
-    await group.virtual.pass(100)
-    await group.virtual.done(Promise.all([writer.confirmLeadership(0), writer.confirmLeadership(0)]))
+    await group.stage.pass(100)
+    await group.stage.done(Promise.all([writer.confirmLeadership(0), writer.confirmLeadership(0)]))
     expect(await storedBatches(group)).toEqual([[1, 2, 3], [4], [0]])
   })
 
   it('distant replicas -> writes overlap in order, and each waits for its own commit', async () => {
     const [group, writer] = await start()
-    const { virtual, others, coordinator } = group
+    const { stage, others, coordinator } = group
     for (const { name } of others)
-      virtual.network.setLink(name, coordinator.name, { latency: { minMs: 80, meanMs: 80 } })
+      stage.network.setLink(name, coordinator.name, { latency: { minMs: 80, meanMs: 80 } })
     writer.write('a', [0])
-    await virtual.done(writer.whenCommitted('a'))
+    await stage.done(writer.whenCommitted('a'))
     const committed: number[] = []
     for (const byte of [1, 2, 3]) {
       writer.write('a', [byte])
       writer
         .whenCommitted('a')
         .then((isCommitted) => committed.push(isCommitted ? byte : -byte), expect.unreachable)
-      await virtual.pass(20)
+      await stage.pass(20)
     }
     expect([await storedBatches(group), committed]).toEqual([[[0], [1], [2], [3]], []])
-    await virtual.until(() => committed.length > 0)
+    await stage.until(() => committed.length > 0)
     expect(writer.hasUncommitted('a')).toBe(true)
     writer.stop()
-    await virtual.pass(1)
+    await stage.pass(1)
     expect(committed).toEqual([1, -2, -3])
   })
 
   it('a write times out -> whenCommitted still reports its commit, or the end of the leadership', async () => {
-    const [{ virtual, others }, writer] = await start()
+    const [{ stage, others }, writer] = await start()
     for (const isCommitted of [true, false]) {
       others[0]!.pause()
       writer.write('a', [1])
       const committed = writer.whenCommitted('a')
-      await expectRefusal(virtual.done(writer.whenStored('a')), 'COORDINATOR_NOT_AVAILABLE')
+      await expectRefusal(stage.done(writer.whenStored('a')), 'COORDINATOR_NOT_AVAILABLE')
       if (isCommitted) others[0]!.resume()
       else writer.stop()
-      expect(await virtual.done(committed)).toBe(isCommitted)
+      expect(await stage.done(committed)).toBe(isCommitted)
     }
   })
 })

@@ -1,4 +1,5 @@
 // A leader and the fetches of its follower, with sessions and, as an older follower fetches, without.
+
 import { describe, expect, it, vi } from 'vitest'
 import { HIGH_WATERMARK_DELAY_MIN_MS } from '../../../src/broker/fetch/fetch-sessions.ts'
 import { FollowerFetch } from '../../../src/broker/fetch/follower-fetch.ts'
@@ -12,8 +13,8 @@ import {
 import { baseOffsetOf } from '../../../src/formats/record/batch-format.ts'
 import type { Connection } from '../../../src/io/net/connection.ts'
 import { PendingResponse } from '../../../src/io/net/pending-response.ts'
-import { settled } from '../../io/storage/append/gated-disk.ts'
 import { batchOf, TOPIC_ID } from '../../io/storage/fixtures.ts'
+import { nextTurn } from '../../support/promises.ts'
 import { hostedPartition } from '../hosted-partition.ts'
 
 const TARGET = { topicId: TOPIC_ID, partition: 0 }
@@ -162,7 +163,7 @@ describe.each(['fetch', 'flush notification'])(
       const parked = fetch(5, { id: 1, epoch: 1 }, how === 'fetch' ? 5 : 2, true)
       const partitions = [{ ...TARGET, leaderEpoch: 3, flushedOffset: 5 }]
       flow.handleFlushNotification({ brokerEpoch: 12, partitions, diskFull: false }, 2)
-      await settled()
+      await nextTurn()
       expect(partition.highWatermark).toBe(5)
       return { ...leader, parked }
     }
@@ -174,7 +175,7 @@ describe.each(['fetch', 'flush notification'])(
       partition.written(endOffset)
       expect((await parked).body.partitions).toMatchObject([{ highWatermark: 5 }])
       clock.advance(HIGH_WATERMARK_DELAY_MAX_MS)
-      await settled()
+      await nextTurn()
       expect(notes).toEqual([])
     })
 
@@ -187,12 +188,12 @@ describe.each(['fetch', 'flush notification'])(
         await written
         partition.written(endOffset)
         partition.flushed(endOffset)
-        await settled()
+        await nextTurn()
         expect(fetch(endOffset, { id: 1, epoch }, endOffset, true)).toBeInstanceOf(Promise)
       }
       expect(read).toHaveBeenCalledTimes(10)
       clock.advance(HIGH_WATERMARK_DELAY_MAX_MS)
-      await settled()
+      await nextTurn()
       expect(notes).toMatchObject([{ partitions: [{ highWatermark: 15 }] }])
     })
 
@@ -212,7 +213,7 @@ describe.each(['fetch', 'flush notification'])(
     it('after a pause -> notified after the short delay', async () => {
       const { notes, clock } = await committed(1, 400)
       clock.advance(HIGH_WATERMARK_DELAY_MIN_MS)
-      await settled()
+      await nextTurn()
       expect(notes).toEqual([NOTE])
     })
 
@@ -221,7 +222,7 @@ describe.each(['fetch', 'flush notification'])(
       expect(notes).toEqual([])
       for (let i = 0; i < 2; i++) {
         clock.advance(HIGH_WATERMARK_DELAY_MAX_MS)
-        await settled()
+        await nextTurn()
         expect(notes).toEqual([NOTE])
       }
     })
@@ -327,7 +328,7 @@ describe('a follower at a distance of 100 ms grants a window', () => {
       await partition.requireLeader().append(batchOf({ text: 'x'.repeat(100) }), 1).written
       partition.written(partition.log.logEndOffset)
       clock.advance(5)
-      await settled()
+      await nextTurn()
     }
     const fetchAgain = (epoch: number, maxBytes = 10_000) =>
       flow.handle({ ...EMPTY_FETCH, maxBytes, session: { id: 1, epoch }, windowBytes }, connection)
@@ -351,7 +352,7 @@ describe('a follower at a distance of 100 ms grants a window', () => {
     await append()
     expect(pushed).toMatchObject([{ continuesAt: 7 }, { continuesAt: 8 }])
     expect(fetchAgain(2)).toBeInstanceOf(Promise)
-    await settled()
+    await nextTurn()
     const report = (brokerEpoch: number, leaderEpoch: number, flushedOffset: number) => {
       const partitions = [{ ...TARGET, leaderEpoch, flushedOffset, logEndOffset: 8 }]
       flow.handleFlushNotification({ brokerEpoch, partitions, diskFull: false }, 2)

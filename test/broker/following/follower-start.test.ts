@@ -1,4 +1,5 @@
 // A follower whose log begins anew where the leader's log starts, inside of a batch.
+
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import type { FollowerRole, LeaderBatches } from '../../../src/broker/partition/follower-role.ts'
@@ -6,8 +7,8 @@ import type { FetchResponse } from '../../../src/core/replication/partition-foll
 import { baseOffsetOf, nextOffsetOf } from '../../../src/formats/record/batch-format.ts'
 import { emptyBatch } from '../../../src/formats/record/empty-batch.ts'
 import { posixError } from '../../../src/io/storage/files/file-system.ts'
-import { settled } from '../../io/storage/append/gated-disk.ts'
 import { cpu, joined, stamped, type TestLogOptions } from '../../io/storage/fixtures.ts'
+import { nextTurn } from '../../support/promises.ts'
 import { type HostedPartition, hostedPartition } from '../hosted-partition.ts'
 
 const BATCH = stamped({ text: 'a', records: 4, offset: 6, leaderEpoch: 3 })
@@ -92,7 +93,7 @@ describe('a log that begins inside of a batch', () => {
     const taken = take(follower, RECORDS)
     await refused.promise
     isFull = false
-    await settled()
+    await nextTurn()
     clock.advance(1_000)
     await taken
     expect([partition.log.logStartOffset, partition.log.logEndOffset]).toEqual([8, 10])

@@ -1,4 +1,5 @@
 // The messages that a fetcher of three partitions sends to a leader that the test plays.
+
 import { describe, expect, it, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { ReassignmentThrottle } from '../../../src/broker/following/reassignment-throttle.ts'
@@ -8,8 +9,8 @@ import type { RequestOf } from '../../../src/formats/protocol/api.ts'
 import type { replicaFetch } from '../../../src/formats/protocol/replica-fetch.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
-import { settled } from '../../io/storage/append/gated-disk.ts'
 import { stamped, TOPIC_ID } from '../../io/storage/fixtures.ts'
+import { nextTurn } from '../../support/promises.ts'
 import { hostedPartition } from '../hosted-partition.ts'
 import { testContext } from '../test-context.ts'
 
@@ -67,11 +68,11 @@ async function following() {
       body: { sessionId: 1, about, partitions: results },
       payload: Buffer.concat([batch, batch, batch]),
     })
-    await settled()
+    await nextTurn()
   }
   const flush = (partition: Partition): void =>
     fetcher.reportFlush(partition.key, partition.follower!.flushed(6)!)
-  await settled()
+  await nextTurn()
   await respond(NO_RECORDS)
   fetches.splice(0, fetches.length - 1)
   return { fetcher, clock, hosted, partitions, write, fetches, notifications, respond, flush }
@@ -86,7 +87,7 @@ describe('the partitions of a response share a write', () => {
       flush(partition)
     }
     write.resolve()
-    await settled()
+    await nextTurn()
     expect(fetches.slice(1)).toMatchObject([
       { partitions: Array(3).fill({ fetchOffset: 6, flushedOffset: 6 }) },
     ])
@@ -98,13 +99,13 @@ describe('the partitions of a response share a write', () => {
     await respond(BATCH)
     for (const partition of partitions) partition.written(6)
     write.resolve()
-    await settled()
+    await nextTurn()
     expect(fetches.slice(1)).toMatchObject([
       { partitions: Array(3).fill({ fetchOffset: 6, flushedOffset: 5 }) },
     ])
     for (const partition of partitions) flush(partition)
     fetcher.remove(partitions[1]!.key)
-    await settled()
+    await nextTurn()
     expect(notifications).toMatchObject([
       { partitions: [0, 2].map((partition) => ({ partition, leaderEpoch: 3, flushedOffset: 6 })) },
     ])
@@ -121,11 +122,11 @@ describe('the partitions of a response share a write', () => {
     const { clock, hosted, write, fetches, respond } = await following()
     await respond(BATCH)
     write.reject(new VltavaError('STORAGE_ERROR'))
-    await settled()
+    await nextTurn()
     expect(fetches).toHaveLength(1)
     for (const { clock: ownClock } of hosted) if (ownClock !== clock) ownClock.advance(5)
     clock.advance(5)
-    await settled()
+    await nextTurn()
     expect(fetches.slice(1)).toMatchObject([
       { partitions: Array(3).fill({ fetchOffset: 5, flushedOffset: 5 }) },
     ])
@@ -144,10 +145,10 @@ describe('late high watermarks', () => {
   it('a consumer begins to read from a follower -> one fetch at once withdraws the permission', async () => {
     const { partitions, fetches } = await following()
     partitions[0]!.readableReplica(false)
-    await settled()
+    await nextTurn()
     expect(fetches).toHaveLength(1)
     for (const partition of partitions) partition.readableReplica(true)
-    await settled()
+    await nextTurn()
     expect(fetches.map((fetch) => fetch.allowsLateHighWatermarks)).toEqual([true, false])
   })
 
@@ -158,7 +159,7 @@ describe('late high watermarks', () => {
     const { fetcher, clock, partitions, fetches, respond } = await following()
     partitions[0]!.readableReplica(true)
     if (!isAllowed) partitions[0]!.highWatermarkWaiters.add({ wake() {} })
-    await settled()
+    await nextTurn()
     await respond(NO_RECORDS)
     for (let i = 0; i < 5; i++) {
       clock.advance(20_000)

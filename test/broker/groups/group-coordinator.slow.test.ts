@@ -14,7 +14,7 @@ import { forEachBatch } from '../../../src/formats/record/batch-reader.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { GROUPS_PER_PARTITION_MAX } from '../../../src/model/limits.ts'
-import { lines, VirtualTopic } from '../../scenarios/virtual-topic.ts'
+import { lines } from '../../support/stage.ts'
 import { expectRefusal, groupId, Wire, WiredGroup } from './wired-group.ts'
 
 const configure = ({ wire }: WiredGroup, name: string, value: string | null): Promise<unknown> =>
@@ -35,8 +35,8 @@ function brokenBatch(): Uint8Array {
 describe('members', () => {
   it('a join, then a closed connection -> the other member is told each time', async () => {
     const group = await new WiredGroup().start()
-    const { virtual, wire } = group
-    const second = await new Wire(virtual).connect(group.coordinator)
+    const { stage, wire } = group
+    const second = await new Wire(stage).connect(group.coordinator)
     expect(await group.beat('a')).toEqual([0, 1])
     expect(await group.beat('b', second)).toEqual([])
     expect([wire.told, second.told]).toEqual([['a'], []])
@@ -45,40 +45,40 @@ describe('members', () => {
     expect(second.told).toEqual(['b'])
     expect(await group.beat('b', second)).toEqual([1])
     second.connection.abort()
-    await virtual.pass(900)
+    await stage.pass(900)
     expect(await group.members()).toEqual(['a', 'b'])
-    await virtual.until(() => wire.told.length === 2, 200)
+    await stage.until(() => wire.told.length === 2, 200)
     expect(await group.beat('a')).toEqual([0, 1])
   })
 
   it('an earlier connection closes -> the member stays until its session ends, and is told then', async () => {
     const group = await new WiredGroup({ 'group.consumer.session.timeout.ms': 3_000 }).start()
-    const earlier = await new Wire(group.virtual).connect(group.coordinator)
+    const earlier = await new Wire(group.stage).connect(group.coordinator)
     await group.beat('a', earlier)
     await group.beat('a')
     earlier.connection.abort()
-    await group.virtual.pass(2_500)
+    await group.stage.pass(2_500)
     expect(await group.members()).toEqual(['a'])
-    await group.virtual.until(() => group.wire.told.length > 0, 600)
+    await group.stage.until(() => group.wire.told.length > 0, 600)
     await expectRefusal(group.beat('a'), 'UNKNOWN_MEMBER_ID')
   })
 
   it('a large group changes twice in a row -> the member is told after a pause', async () => {
     const group = await new WiredGroup().start()
     group.topics = ['orders', ...Array.from({ length: 999 }, (_, i) => `later-${i}`)]
-    await group.virtual.done(
+    await group.stage.done(
       Promise.all(['a', 'b'].map((memberId) => group.wire.send(groupHeartbeat, group.heartbeatOf(memberId)))),
     )
     expect(group.wire.told).toEqual([])
-    await group.virtual.until(() => group.wire.told.includes('a'), 100)
+    await group.stage.until(() => group.wire.told.includes('a'), 100)
   })
 
   it('answers at any time -> the next heartbeats meet at few moments, three times in a session', async () => {
-    const { virtual, coordinator } = await new WiredGroup({
+    const { stage, coordinator } = await new WiredGroup({
       'group.consumer.session.timeout.ms': 6_000,
     }).start()
     for (let i = 0; i < 5; i++) {
-      await virtual.pass(37)
+      await stage.pass(37)
       const nextHeartbeatMs = coordinator.server!.broker!.groups.nextHeartbeatDelayMs(groupId)
       expect(Math.ceil(nextHeartbeatMs / 100)).toBe(20)
       expect((coordinator.currentIncarnation!.clock.monotonicMs() + nextHeartbeatMs) % 100).toBeLessThan(1)
@@ -89,9 +89,9 @@ describe('members', () => {
     const group = await new WiredGroup().start()
     await group.beat('a')
     await group.commit('a', 4)
-    await group.virtual.done(group.admin.deleteTopic('orders'))
-    await VirtualTopic.create(group.virtual, { name: 'orders', partitions: 3 })
-    await group.virtual.pass(200)
+    await group.stage.done(group.admin.deleteTopic('orders'))
+    await group.stage.createTopic({ name: 'orders', partitions: 3 })
+    await group.stage.pass(200)
     expect(group.wire.told).toEqual(['a'])
     expect(await group.commit('a', 5)).toBe('UNKNOWN_TOPIC_ID')
     expect([await group.beat('a'), await group.beat('a')]).toEqual([[], [0, 1, 2]])
@@ -102,12 +102,12 @@ describe('members', () => {
 describe('failover', () => {
   it('REP-46: a new coordinator with an uncommitted tail -> answers only once that is committed', async () => {
     const group = await new WiredGroup().start()
-    const { virtual, store, coordinator } = group
-    const slow = virtual.cluster.node(store.image.replicas[2]!)
+    const { stage, store, coordinator } = group
+    const slow = stage.node(store.image.replicas[2]!)
     await configure(group, 'min.insync.replicas', '3')
     slow.pause()
     const commit = expectRefusal(group.wire.send(commitPositions, group.commitOf(null, 7)), 'CONNECTION_LOST')
-    await virtual.pass(50)
+    await stage.pass(50)
     coordinator.kill()
     slow.resume()
     await group.follow()
@@ -124,18 +124,17 @@ describe('failover', () => {
       'offsets.topic.num.partitions': 1,
       'log.cleaner.backoff.ms': 200,
     }).start()
-    const { virtual, wire } = group
+    const { stage, wire } = group
     await configure(group, 'segment.bytes', '16384')
     await wire.ask(commitPositions, { ...group.commitOf(null, 1), groupId: 'gone' })
     await wire.ask(deleteGroup, { groupId: 'gone' })
     for (const memberId of ['a', 'b']) await group.beat(memberId)
     await wire.ask(leaveGroup, { groupId, memberId: 'b', willReturn: false })
     for (let i = 0; i < 250; i++) await group.commit('a', i % 10)
-    await virtual.pass(1_000)
-    expect(virtual.events).toContain('log-compacted')
-    for (const node of virtual.cluster.nodes) node.kill()
-    for (const node of virtual.cluster.nodes) node.start()
-    await virtual.untilAllReady()
+    await stage.pass(1_000)
+    expect(stage.events).toContain('log-compacted')
+    for (const node of stage.nodes) node.kill()
+    await stage.start()
     await group.store.untilFull()
     await group.follow()
     expect(await wire.ask(listGroups, { partition: 0 })).toEqual({
@@ -148,7 +147,7 @@ describe('failover', () => {
     const group = await new WiredGroup().start()
     await group.commit(null, 1)
     group.store.replicaOn(group.coordinator)!.leader!.append(brokenBatch(), -1)
-    await group.virtual.pass(100)
+    await group.stage.pass(100)
     group.coordinator.kill()
     await group.follow()
     await expectRefusal(group.offsets(), 'COORDINATOR_NOT_AVAILABLE', 'ends inside a field')
@@ -162,12 +161,12 @@ describe('commits', () => {
       'offsets.topic.replication.factor': 1,
       'log.journal.bytes': 0,
     }).start()
-    const { virtual, coordinator } = group
+    const { stage, coordinator } = group
     await group.commit(null, 3)
     coordinator.disk.faults = { ...coordinator.disk.faults, isFullForSegmentWrites: true }
     await expectRefusal(group.commit(null, 4), 'COORDINATOR_NOT_AVAILABLE', 'cannot store')
     coordinator.disk.faults = { ...coordinator.disk.faults, isFullForSegmentWrites: false }
-    await virtual.pass(15_000)
+    await stage.pass(15_000)
     expect(await group.offsets()).toEqual([4])
     await group.commit(null, 5)
     expect(await group.offsets()).toEqual([5])
@@ -175,13 +174,13 @@ describe('commits', () => {
 
   it('min.insync.replicas is not met -> commits and joins are refused, members stay, and a leave is stored later', async () => {
     const group = await new WiredGroup({ 'offsets.commit.timeout.ms': 500 }).start()
-    const { virtual, store } = group
+    const { stage, store } = group
     await configure(group, 'min.insync.replicas', '3')
     for (const memberId of ['a', 'b', 'a', 'a', 'b']) await group.beat(memberId)
     await group.commit('a', 4)
     const missing = group.others[0]!
     missing.kill()
-    await virtual.until(() => store.replicaOn(group.coordinator)!.leader!.stateMachine.isBelowMinIsr)
+    await stage.until(() => store.replicaOn(group.coordinator)!.leader!.stateMachine.isBelowMinIsr)
     const refusal = ['COORDINATOR_NOT_AVAILABLE', 'min.insync.replicas is 3'] as const
     await expectRefusal(group.commit('a', 5), ...refusal)
     await expectRefusal(group.beat('c'), ...refusal)
@@ -190,7 +189,7 @@ describe('commits', () => {
     await expectRefusal(group.beat('a'), ...refusal)
     missing.start()
     await store.untilFull()
-    await virtual.pass(300)
+    await stage.pass(300)
     expect([await group.beat('a'), await group.commit('a', 6), await group.members()]).toEqual([
       [0, 1],
       null,
@@ -200,9 +199,9 @@ describe('commits', () => {
 
   it('beyond the log end, on any broker -> refused; the lookup keeps the order, and gives up on a silent leader', async () => {
     const group = await new WiredGroup().start()
-    const { virtual, wire } = group
-    await virtual.done(group.admin.createTopic({ name: 'spread', partitions: 3, replicationFactor: 1 }))
-    const spread = await VirtualTopic.find(virtual, 'spread')
+    const { stage, wire } = group
+    await stage.done(group.admin.createTopic({ name: 'spread', partitions: 3, replicationFactor: 1 }))
+    const spread = await stage.findTopic('spread')
     for (const partition of [0, 1, 2]) {
       spread.partition = partition
       await spread.send(lines('record', 2))
@@ -212,24 +211,24 @@ describe('commits', () => {
       ])
     }
     if (spread.leaders[0] === group.coordinator) spread.partition = 1
-    await virtual.done(
+    await stage.done(
       Promise.all([1, 0].map((offset) => wire.send(commitPositions, group.commitOf(null, offset, spread)))),
     )
     expect((await group.offsets())[spread.partition]).toBe(0)
     const silent = spread.leaders[0]!
     silent.pause()
     const commit = wire.send(commitPositions, group.commitOf(null, 3, spread))
-    await virtual.pass(500)
+    await stage.pass(500)
     silent.resume()
-    expect(await virtual.done(commit)).toEqual({ positions: [{ error: null }] })
+    expect(await stage.done(commit)).toEqual({ positions: [{ error: null }] })
   })
 
   it('SEC-42, SEC-50: as many groups as allowed commit at once -> they share batches, one more is refused, and all are loaded again', async () => {
     const group = await new WiredGroup({ 'offsets.topic.num.partitions': 1 }).start()
-    const { virtual, wire } = group
+    const { stage, wire } = group
     for (let made = 0; made < GROUPS_PER_PARTITION_MAX; made += 500) {
       const requests = lines(String(made), 500).map((name) => ({ ...group.commitOf(null, 1), groupId: name }))
-      await virtual.done(Promise.all(requests.map((request) => wire.send(commitPositions, request))))
+      await stage.done(Promise.all(requests.map((request) => wire.send(commitPositions, request))))
     }
     const { log } = group.store.replicaOn(group.coordinator)!
     let batches = 0
@@ -255,19 +254,19 @@ describe('commits', () => {
     const { clock } = group.coordinator.currentIncarnation!
     await group.commit(null, 4)
     clock.jumpWall(1e9)
-    await group.virtual.pass(30_000)
+    await group.stage.pass(30_000)
     expect(await group.offsets()).toEqual([4])
     clock.jumpWall(-1e9)
-    await group.virtual.pass(40_000)
+    await group.stage.pass(40_000)
     await expectRefusal(group.members(), 'GROUP_ID_NOT_FOUND')
   })
 })
 
 describe('the internal topic', () => {
   it('no first use, a bad name, or too few brokers -> it is not made', async () => {
-    const { virtual, wire } = new WiredGroup({ 'offsets.topic.replication.factor': 4 })
-    await virtual.untilAllReady()
-    const node = virtual.cluster.node(1)
+    const { stage, wire } = new WiredGroup({ 'offsets.topic.replication.factor': 4 })
+    await stage.untilAllReady()
+    const node = stage.node(1)
     await wire.connect(node)
     await expectRefusal(wire.ask(findCoordinator, { groupId, create: false }), 'GROUP_ID_NOT_FOUND')
     for (const name of ['', 'a\nb'])
@@ -282,12 +281,12 @@ describe('the internal topic', () => {
 
   it('a client writes, trims, grows, deletes or reconfigures it -> refused', async () => {
     const group = await new WiredGroup().start()
-    const { virtual, wire, store, admin } = group
+    const { stage, wire, store, admin } = group
     const target = { topicId: store.id, partition: store.partition, currentLeaderEpoch: -1 }
     const batch = brokenBatch()
     const partitions = [{ ...target, batchesBytes: batch.length, pipelined: false }]
     const timeoutMs = 1_000
-    const { body } = await virtual.done(
+    const { body } = await stage.done(
       wire.connection.request(
         produce,
         { transactionalId: null, acks: -1, timeoutMs, partitions },
@@ -300,8 +299,8 @@ describe('the internal topic', () => {
       partitions: [{ ...target, beforeOffset: null }],
     })
     expect(trimmed.partitions[0]!.error?.detail).toContain('compacted only')
-    await expectRefusal(virtual.done(admin.createPartitions(OFFSETS_TOPIC, 9)), 'INVALID_TOPIC')
-    await expectRefusal(virtual.done(admin.deleteTopic(OFFSETS_TOPIC)), 'INVALID_TOPIC')
+    await expectRefusal(stage.done(admin.createPartitions(OFFSETS_TOPIC, 9)), 'INVALID_TOPIC')
+    await expectRefusal(stage.done(admin.deleteTopic(OFFSETS_TOPIC)), 'INVALID_TOPIC')
     await expectRefusal(configure(group, 'cleanup.policy', null), 'INVALID_CONFIG', 'groups depend on it')
   })
 })

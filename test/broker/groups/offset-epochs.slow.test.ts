@@ -1,13 +1,13 @@
 // Stored positions across elections. Node 1 coordinates, and the topic is on nodes 2 and 3.
-import { describe, expect, it, onTestFinished } from 'vitest'
+
+import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import {
   encodeAssignment,
   encodeSubscription,
 } from '../../../src/formats/kafka-wire/apis/consumer-protocol.ts'
-import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
-import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
+import { Stage } from '../../support/stage.ts'
 
 const SETTINGS = {
   'offsets.topic.num.partitions': 1,
@@ -23,12 +23,11 @@ const values = (prefix: string, count: number): string[] =>
 
 /** The log has 50 records. An unclean election keeps 20 of them. */
 async function start(election: 'clean' | 'unclean') {
-  const virtual = new VirtualCluster({ seed: 1, nodes: 3, voters: 1, settings: SETTINGS })
-  onTestFinished(() => expect(virtual.failures).toEqual([]))
-  const { cluster } = virtual
-  const run = <T>(work: Promise<T>) => virtual.done(work, 60_000)
+  const stage = new Stage({ seed: 1, nodes: 3, voters: 1, settings: SETTINGS })
+  const { cluster } = stage
+  const run = <T>(work: Promise<T>) => stage.done(work, 60_000)
   cluster.node(1).start()
-  await virtual.until(() => cluster.node(1).isReady)
+  await stage.until(() => cluster.node(1).isReady)
   const { client } = cluster.client({ bootstrapNodes: [1] })
   const { admin } = client
   const configs = { 'min.insync.replicas': '1' }
@@ -37,10 +36,10 @@ async function start(election: 'clean' | 'unclean') {
   await run(admin.groups.reset({ group: 'other', topics: ['other'], to: 'end' }))
   await run(client.transaction((tx) => tx.send({ topic: 'other', value: '' })))
   for (const id of [2, 3]) cluster.node(id).start()
-  await virtual.untilAllReady()
+  await stage.untilAllReady()
   await run(admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [2, 3] }]))
-  const log = await VirtualTopic.find(virtual, 't')
-  await virtual.until(() => log.image.replicas.length === 2 && log.image.leader === 2)
+  const log = await stage.findTopic('t')
+  await stage.until(() => log.image.replicas.length === 2 && log.image.leader === 2)
   const topic = client.topic('t', { value: text() })
   const send = (prefix: string, count: number) =>
     run(topic.sendAll(values(prefix, count).map((value) => ({ value }))))
@@ -52,15 +51,15 @@ async function start(election: 'clean' | 'unclean') {
     { topicId: log.id, partition: 0, offset, leaderEpoch, rewind: true },
   ]
   return {
-    ...{ virtual, run, client, admin, topic, log, send, groups, at },
+    ...{ stage, run, client, admin, topic, log, send, groups, at },
     elect: async (): Promise<void> => {
       cluster.node(2).kill()
       if (election === 'unclean') {
         cluster.node(3).start()
-        await virtual.until(() => cluster.node(3).isReady && log.image.leader === null)
+        await stage.until(() => cluster.node(3).isReady && log.image.leader === null)
         await run(admin.electLeaders({ topic: 't', election: { kind: 'unclean', replica: 3 } }))
       }
-      await virtual.until(() => log.leaders[0] === cluster.node(3))
+      await stage.until(() => log.leaders[0] === cluster.node(3))
     },
     /** As a Kafka client does. */
     commit: (offset: number, member: Member | null = null, leaderEpoch = -1) =>
@@ -79,10 +78,10 @@ async function start(election: 'clean' | 'unclean') {
   }
 }
 
-type Stage = Awaited<ReturnType<typeof start>>
+type Scene = Awaited<ReturnType<typeof start>>
 type Member = { readonly memberId: string; readonly memberEpoch: number }
 
-async function joinClassic({ run, groups }: Stage): Promise<Member> {
+async function joinClassic({ run, groups }: Scene): Promise<Member> {
   const identity = { memberId: 'm', instanceId: null }
   const request = {
     info: { ...identity, clientId: '', host: '', rebalanceTimeoutMs: 5_000, sessionTimeoutMs: 600_000 },
@@ -96,31 +95,31 @@ async function joinClassic({ run, groups }: Stage): Promise<Member> {
   return { memberId: 'm', memberEpoch: generation }
 }
 
-async function restartCoordinator({ virtual }: Stage): Promise<void> {
-  const node = virtual.cluster.node(1)
+async function restartCoordinator({ stage }: Scene): Promise<void> {
+  const node = stage.node(1)
   node.kill()
   node.start()
-  await virtual.until(() => node.isReady)
-  await virtual.pass(3_000)
+  await stage.until(() => node.isReady)
+  await stage.pass(3_000)
 }
 
-function commitInTransaction({ run, client }: Stage, offset: number, group = 'g') {
+function commitInTransaction({ run, client }: Scene, offset: number, group = 'g') {
   return run(client.transaction((tx) => tx.commitOffsets(group, [{ topic: 't', partition: 0, offset }])))
 }
 
 describe.each(['clean', 'unclean'] as const)('after the %s election', (election) => {
   it('positions that came without an epoch, and a log that has grown past them -> exactly the new records', async () => {
-    const stage = await start(election)
-    const { virtual, run, admin, topic, groups, at } = stage
+    const scene = await start(election)
+    const { stage, run, admin, topic, groups, at } = scene
     await run(admin.groups.reset({ group: 'reset', topics: ['t'], to: 'end' }))
     await run(admin.queues.reset({ queue: 'reset-queue', topics: ['t'], to: 'end' }))
-    await stage.commit(50)
-    await commitInTransaction(stage, 50, 'transaction')
+    await scene.commit(50)
+    await commitInTransaction(scene, 50, 'transaction')
     const first = [
       topic.consume('first', () => {}, { from: 'end' }),
       topic.work('first-queue', () => {}, { from: 'end', deadLetter: false }),
     ]
-    await virtual.pass(3_000)
+    await stage.pass(3_000)
     await run(Promise.all(first.map((worker) => worker.close())))
     // The shard itself stores them as release 0.4.0 did.
     const shard = groups().requireShard(0)
@@ -128,10 +127,10 @@ describe.each(['clean', 'unclean'] as const)('after the %s election', (election)
     await run(admin.queues.reset({ queue: 'released-queue', topics: ['t'], to: 'end' }))
     const caller = { protocol: 'native', config: {}, authorizeDeadLetters: () => {} } as never
     await run(shard.shareGroups.reset('released-queue', [{ ...at(50)[0]!, startOffset: 50 }], caller))
-    await restartCoordinator(stage)
+    await restartCoordinator(scene)
 
-    await stage.elect()
-    await stage.send('new', 60)
+    await scene.elect()
+    await scene.send('new', 60)
     const names = [
       'reset',
       'g',
@@ -148,20 +147,20 @@ describe.each(['clean', 'unclean'] as const)('after the %s election', (election)
       if (name.endsWith('queue')) topic.work(name, handler, { deadLetter: false })
       else topic.consume(name, handler)
     }
-    await virtual.pass(10_000)
+    await stage.pass(10_000)
     // A member that joins before the coordinator has rewound its offset is removed, and may then repeat records.
     if (election === 'unclean') for (const name of names) seen[name] = [...new Set(seen[name])]
     expect(seen).toEqual(Object.fromEntries(names.map((name) => [name, values('new', 60)])))
   })
 
   it('a running consumer that has read nothing yet -> exactly the new records', async () => {
-    const stage = await start(election)
+    const scene = await start(election)
     const seen: string[] = []
-    stage.topic.consume('g', ({ value }) => void seen.push(value), { from: 'end' })
-    await stage.virtual.pass(3_000)
-    await stage.elect()
-    await stage.send('new', 60)
-    await stage.virtual.pass(10_000)
+    scene.topic.consume('g', ({ value }) => void seen.push(value), { from: 'end' })
+    await scene.stage.pass(3_000)
+    await scene.elect()
+    await scene.send('new', 60)
+    await scene.stage.pass(10_000)
     expect([...new Set(seen)].sort()).toEqual(values('new', 60).sort())
   })
 
@@ -172,88 +171,88 @@ describe.each(['clean', 'unclean'] as const)('after the %s election', (election)
   ])(
     'a member that ignores epochs and %s -> fenced only if records were lost',
     async (_, before, after, resumesAt) => {
-      const stage = await start(election)
-      const member = await joinClassic(stage)
-      await stage.commit(before, member)
-      await stage.elect()
-      await stage.send('new', 60)
-      const outcome = await stage.commit(after, member).catch(({ code }) => code)
+      const scene = await start(election)
+      const member = await joinClassic(scene)
+      await scene.commit(before, member)
+      await scene.elect()
+      await scene.send('new', 60)
+      const outcome = await scene.commit(after, member).catch(({ code }) => code)
       expect(outcome).toEqual(election === 'clean' ? [null] : 'UNKNOWN_MEMBER_ID')
-      if (election === 'unclean') expect(await stage.committed()).toBe(resumesAt)
+      if (election === 'unclean') expect(await scene.committed()).toBe(resumesAt)
     },
   )
 })
 
 describe('a rewound offset', () => {
   it('a transaction without a member -> refused until the offset has been fetched', async () => {
-    const stage = await start('unclean')
-    await commitInTransaction(stage, 50)
-    await stage.elect()
-    await stage.send('new', 60)
-    await expect(commitInTransaction(stage, 80)).rejects.toThrow(/rewound to offset 20/)
-    await stage.run(stage.groups().fetchOffsets('g', [{ topicId: stage.log.id, partitions: [0] }], true))
-    await commitInTransaction(stage, 30)
-    await stage.virtual.pass(1_000)
-    expect(await stage.committed()).toBe(30)
+    const scene = await start('unclean')
+    await commitInTransaction(scene, 50)
+    await scene.elect()
+    await scene.send('new', 60)
+    await expect(commitInTransaction(scene, 80)).rejects.toThrow(/rewound to offset 20/)
+    await scene.run(scene.groups().fetchOffsets('g', [{ topicId: scene.log.id, partitions: [0] }], true))
+    await commitInTransaction(scene, 30)
+    await scene.stage.pass(1_000)
+    expect(await scene.committed()).toBe(30)
   })
 
   it('a commit with an epoch -> left to a consumer that validates it, and rewound for one that cannot', async () => {
-    const stage = await start('unclean')
-    await stage.commit(50, null, stage.log.image.leaderEpoch)
-    await stage.elect()
-    await joinClassic(stage)
-    expect(await stage.committed()).toBe(50)
+    const scene = await start('unclean')
+    await scene.commit(50, null, scene.log.image.leaderEpoch)
+    await scene.elect()
+    await joinClassic(scene)
+    expect(await scene.committed()).toBe(50)
     const read = {
-      requested: [{ topicId: stage.log.id, partitions: [0] }],
+      requested: [{ topicId: scene.log.id, partitions: [0] }],
       requireStable: false,
       ignoresEpochs: true,
     }
     expect(
-      await stage.run(stage.groups().readOffsets('g', read, ({ offsets }) => offsets.get('t', 0)?.offset)),
+      await scene.run(scene.groups().readOffsets('g', read, ({ offsets }) => offsets.get('t', 0)?.offset)),
     ).toBe(20)
   })
 })
 
 describe('a position beyond the end', () => {
   it('after a loss -> a problem and no lag; once the log has reached it, the lag counts the new records', async () => {
-    const stage = await start('unclean')
-    const { run, admin } = stage
-    await stage.commit(50, null, stage.log.image.leaderEpoch)
+    const scene = await start('unclean')
+    const { run, admin } = scene
+    await scene.commit(50, null, scene.log.image.leaderEpoch)
     await run(admin.queues.reset({ queue: 'q', topics: ['t'], to: 'end' }))
-    await stage.elect()
+    await scene.elect()
     const lags = async () => [
       (await run(admin.groups.describe('g'))).lag,
       (await run(admin.queues.describe('q'))).waiting,
     ]
     expect(await lags()).toEqual([null, null])
     expect(
-      (await stage.problems())
+      (await scene.problems())
         .map(({ command }) => command)
         .sort((a, b) => String(a).localeCompare(String(b))),
     ).toEqual([
       expect.stringContaining('group reset --topic t/0 --to 20 g'),
       expect.stringContaining('queue describe q'),
     ])
-    await stage.send('new', 30)
+    await scene.send('new', 30)
     expect(await lags()).toEqual([30, 30])
   })
 
   it('mirrored ahead of its records -> a problem, and a clean election leaves it', async () => {
-    const stage = await start('clean')
-    await stage.commit(70)
-    await stage.elect()
-    expect(await stage.problems()).toHaveLength(1)
-    await stage.send('new', 30)
-    await stage.virtual.pass(31_000)
-    expect(await stage.problems()).toEqual([])
-    expect(await stage.run(stage.groups().fetchOffsets('g', null, false))).toMatchObject([
-      { offset: 70, storedInEpoch: stage.log.image.leaderEpoch },
+    const scene = await start('clean')
+    await scene.commit(70)
+    await scene.elect()
+    expect(await scene.problems()).toHaveLength(1)
+    await scene.send('new', 30)
+    await scene.stage.pass(31_000)
+    expect(await scene.problems()).toEqual([])
+    expect(await scene.run(scene.groups().fetchOffsets('g', null, false))).toMatchObject([
+      { offset: 70, storedInEpoch: scene.log.image.leaderEpoch },
     ])
   })
 })
 
 it('an unclean election during a call of a batch worker -> it gets every record of the new leader', async () => {
-  const { virtual, run, topic, elect, send, committed } = await start('unclean')
+  const { stage, run, topic, elect, send, committed } = await start('unclean')
   const seen: string[] = []
   const resumed = deferred<void>()
   const worker = topic.consumeBatches(
@@ -264,11 +263,11 @@ it('an unclean election during a call of a batch worker -> it gets every record 
     },
     { from: 'beginning', maxRecords: 15, consumer: { autoOffsetReset: 'earliest' } },
   )
-  await virtual.until(() => seen.length > 20)
+  await stage.until(() => seen.length > 20)
   await elect()
   await send('new', 40)
   resumed.resolve()
-  await virtual.until(() => seen.includes('new39'))
+  await stage.until(() => seen.includes('new39'))
   await run(worker.close())
   expect(seen.filter((value) => !value.startsWith('old'))).toEqual([
     ...values('kept', 20),
@@ -278,13 +277,13 @@ it('an unclean election during a call of a batch worker -> it gets every record 
 })
 
 it('a round trip of 600 ms to the new leader -> the offset is validated, and the next one is committed', async () => {
-  const stage = await start('clean')
-  await commitInTransaction(stage, 40)
+  const scene = await start('clean')
+  await commitInTransaction(scene, 40)
   const link = { latency: { minMs: 300, meanMs: 300 } }
-  stage.virtual.network.setLink('node-1', 'node-3', link)
-  stage.virtual.network.setLink('node-3', 'node-1', link)
-  await stage.elect()
-  await commitInTransaction(stage, 50)
-  await stage.virtual.pass(1_000)
-  expect(await stage.committed()).toBe(50)
+  scene.stage.network.setLink('node-1', 'node-3', link)
+  scene.stage.network.setLink('node-3', 'node-1', link)
+  await scene.elect()
+  await commitInTransaction(scene, 50)
+  await scene.stage.pass(1_000)
+  expect(await scene.committed()).toBe(50)
 })

@@ -58,7 +58,7 @@ describe('offsets in transactions', () => {
     'TXN-11, TX-24: the owner is replaced, and its transaction ends with commit=%s -> the new owner waits, then starts at %i',
     async (commit, offset) => {
       const [group, transaction] = await start()
-      const { virtual, wire, orders } = group
+      const { stage, wire, orders } = group
       await group.beat('a')
       await transaction.commitOffset('a', 5)
       await wire.ask(leaveGroup, { groupId, memberId: 'a', willReturn: false })
@@ -72,12 +72,12 @@ describe('offsets in transactions', () => {
           topics: [{ topicId: orders.id, partitions: [partition] }],
           ...STABLE,
         })
-      expect(await virtual.done(fetch(1))).toMatchObject({ positions: [], hasRetryProgress: false })
+      expect(await stage.done(fetch(1))).toMatchObject({ positions: [], hasRetryProgress: false })
       const onFetched = vi.fn()
       const held = fetch(0).then(onFetched)
-      await virtual.pass(20)
+      await stage.pass(20)
       await transaction.end(commit)
-      await virtual.pass(150)
+      await stage.pass(150)
       expect(onFetched.mock.calls).toMatchObject([[{ positions: [{ offset }] }]])
       await held
     },
@@ -90,22 +90,22 @@ describe('offsets in transactions', () => {
     const refused = expectRefusal(transaction.sendOffset('a', 5), 'UNKNOWN_MEMBER_ID')
     await group.wire.ask(leaveGroup, { groupId, memberId: 'a', willReturn: false })
     release()
-    await group.virtual.done(refused)
+    await group.stage.done(refused)
     expect([await group.offsets(STABLE), openInLog(group)]).toEqual([[1], 0])
   })
 
   it('TX-01: a partition never added, an ended transaction, a foreign id, or an offset beyond the log end -> nothing is pending', async () => {
     const [group, transaction] = await start()
-    const { virtual } = group
+    const { stage } = group
     const { producer } = transaction
-    await expectRefusal(virtual.done(commitInVersion(group, transaction, 1)), 'TRANSACTION_ABORTABLE')
+    await expectRefusal(stage.done(commitInVersion(group, transaction, 1)), 'TRANSACTION_ABORTABLE')
     await expect(transaction.commitOffset(null, 11)).rejects.toThrow('would skip records')
     await transaction.commitOffset(null, 2)
     const foreign = { producer: { ...producer, transactionalId: 'other' } }
-    await expectRefusal(virtual.done(commitInVersion(group, foreign, 2)), 'INVALID_PRODUCER_ID_MAPPING')
+    await expectRefusal(stage.done(commitInVersion(group, foreign, 2)), 'INVALID_PRODUCER_ID_MAPPING')
     await transaction.end(true)
-    await virtual.pass(200)
-    await expectRefusal(virtual.done(commitInVersion(group, { producer }, 2)), 'PRODUCER_FENCED')
+    await stage.pass(200)
+    await expectRefusal(stage.done(commitInVersion(group, { producer }, 2)), 'PRODUCER_FENCED')
     expect([await group.offsets(STABLE), openInLog(group)]).toEqual([[2], 0])
   })
 
@@ -117,13 +117,13 @@ describe('offsets in transactions', () => {
         if (version === 1) await transaction.addOffsets()
         const release = holdVerification()
         const refused = expectRefusal(commitInVersion(group, transaction, version), 'TRANSACTION_ABORTABLE')
-        await group.virtual.pass(200)
+        await group.stage.pass(200)
         await transaction.end(false, version)
-        await group.virtual.pass(200)
+        await group.stage.pass(200)
         if (beginsNext && version === 1) await transaction.addOffsets()
-        if (beginsNext) await group.virtual.done(commitInVersion(group, transaction, version, 'reports'))
+        if (beginsNext) await group.stage.done(commitInVersion(group, transaction, version, 'reports'))
         release()
-        await group.virtual.done(refused)
+        await group.stage.done(refused)
         expect(await group.offsets(STABLE)).toEqual([1])
       }
     },
@@ -131,9 +131,9 @@ describe('offsets in transactions', () => {
 
   it('TX-05: markers and offsets that the log would refuse, also behind a buffered write -> no change, and the shard goes on', async () => {
     const [group, transaction] = await start()
-    const { virtual } = group
+    const { stage } = group
     vi.spyOn(TransactionVerifier.prototype, 'verify').mockResolvedValue()
-    await virtual.done(
+    await stage.done(
       Promise.all([
         transaction.sendMarker({ coordinatorEpoch: 3 }),
         expectRefusal(transaction.sendMarker({ coordinatorEpoch: 2 }), 'TRANSACTION_COORDINATOR_FENCED'),
@@ -147,7 +147,7 @@ describe('offsets in transactions', () => {
       'INVALID_PRODUCER_EPOCH',
     )
     expect(await group.offsets()).toEqual([1])
-    await virtual.done(
+    await stage.done(
       Promise.all([3, 3].map((coordinatorEpoch) => transaction.sendMarker({ coordinatorEpoch }))),
     )
     expect(await group.offsets(STABLE)).toEqual([5])
@@ -158,16 +158,16 @@ describe('offsets in transactions', () => {
       'offsets.topic.num.partitions': 1,
       'offsets.topic.replication.factor': 1,
     })
-    const { virtual } = group
+    const { stage } = group
     vi.spyOn(TransactionVerifier.prototype, 'verify').mockResolvedValue()
     const open = (producerId: number): Promise<unknown> =>
       commitInVersion(group, { producer: { ...transaction.producer, producerId } }, 2, `g${producerId % 500}`)
     const allowed = Array.from({ length: OPEN_TRANSACTIONS_PER_PARTITION_MAX }, (_, i) => open(i))
-    await virtual.done(
+    await stage.done(
       Promise.all([...allowed, expectRefusal(open(allowed.length), 'POLICY_VIOLATION', 'open transactions')]),
     )
-    await virtual.done(transaction.sendMarker({ producerId: 0 }))
-    expect(await virtual.done(open(allowed.length))).toEqual([null])
+    await stage.done(transaction.sendMarker({ producerId: 0 }))
+    expect(await stage.done(open(allowed.length))).toEqual([null])
   })
 
   it('TXN-15, TX-24: the coordinator loses power, and the marker meets a loading one -> it is sent again and commits the offset', async () => {
@@ -180,7 +180,7 @@ describe('offsets in transactions', () => {
     loading.mockRestore()
     await transaction.end(true)
     await expectRefusal(transaction.sendMarker(), 'COORDINATOR_LOAD_IN_PROGRESS')
-    await group.virtual.done(Promise.all(shards.map((shard) => shard.load())))
+    await group.stage.done(Promise.all(shards.map((shard) => shard.load())))
     expect([await group.offsets(STABLE), openInLog(group)]).toEqual([[5], 0])
   })
 
@@ -202,8 +202,7 @@ describe('offsets in transactions', () => {
 
   it('TX-24: one of two groups of a transaction is deleted -> the marker ends it, and only the other gets its offset', async () => {
     const [group, transaction] = await start({ 'offsets.topic.num.partitions': 1 })
-    for (const id of [groupId, 'reports'])
-      await group.virtual.done(commitInVersion(group, transaction, 2, id))
+    for (const id of [groupId, 'reports']) await group.stage.done(commitInVersion(group, transaction, 2, id))
     await group.wire.ask(deleteGroup, { groupId })
     await transaction.end(true)
     expect(
@@ -218,21 +217,19 @@ describe('offsets in transactions', () => {
       'offsets.topic.replication.factor': 1,
       'log.journal.bytes': 0,
     })
-    const { virtual, coordinator } = group
+    const { stage, coordinator } = group
     await transaction.commitOffset(null, 2)
     coordinator.disk.faults = { ...coordinator.disk.faults, isFullForSegmentWrites: true }
     const commits = [
       coordinator.server!.broker!.groups.commit(groupId, group.commitOf(null, 3), null),
       commitInVersion(group, transaction, 2),
     ]
-    await virtual.done(
-      Promise.all(commits.map((commit) => expectRefusal(commit, 'COORDINATOR_NOT_AVAILABLE'))),
-    )
+    await stage.done(Promise.all(commits.map((commit) => expectRefusal(commit, 'COORDINATOR_NOT_AVAILABLE'))))
     coordinator.disk.faults = { ...coordinator.disk.faults, isFullForSegmentWrites: false }
-    await virtual.pass(15_000)
+    await stage.pass(15_000)
     coordinator.kill()
     coordinator.start()
-    await virtual.untilAllReady()
+    await stage.untilAllReady()
     await group.follow()
     expect(await group.offsets()).toEqual([3])
     await transaction.end(true)
@@ -241,7 +238,7 @@ describe('offsets in transactions', () => {
 
   it('TX-25: a compacted log with commits, aborts and an open transaction is loaded -> the same stable and pending offset', async () => {
     const [group, transaction] = await start({ 'log.cleaner.backoff.ms': 200 })
-    const { virtual } = group
+    const { stage } = group
     const changes = [{ name: 'segment.bytes', value: '16384' }]
     await group.wire.ask(alterConfigs, {
       resource: 'topic',
@@ -255,8 +252,8 @@ describe('offsets in transactions', () => {
       await transaction.end(i < 4)
     }
     await transaction.commitOffset(null, 10)
-    await virtual.pass(1_000)
-    expect(virtual.events).toContain('log-compacted')
+    await stage.pass(1_000)
+    expect(stage.events).toContain('log-compacted')
     group.coordinator.kill()
     await group.follow()
     expect(await group.offsets()).toEqual([3])

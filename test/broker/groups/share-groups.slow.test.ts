@@ -70,17 +70,17 @@ class WiredQueue extends WiredGroup {
     api: A,
     request: RequestOf<A>,
   ): Promise<ResponseOf<A>> {
-    const connection = await this.virtual.done(node.server!.broker!.peers.connect(node.id))
-    return (await this.virtual.done(connection.request(api, request, { timeoutMs: 20_000 }))).body
+    const connection = await this.stage.done(node.server!.broker!.peers.connect(node.id))
+    return (await this.stage.done(connection.request(api, request, { timeoutMs: 20_000 }))).body
   }
 }
 
 it('a queue -> is hidden from the APIs of consumer groups, and loses a worker with its connection', async () => {
   const queue = await new WiredQueue().start()
-  const { virtual, wire } = queue
+  const { stage, wire } = queue
   const { broker } = queue.coordinator.server!
   const { partition } = queue.store
-  const second = await new Wire(virtual).connect(queue.coordinator)
+  const second = await new Wire(stage).connect(queue.coordinator)
   await queue.join('w', second)
   expect(await wire.ask(listQueues, { partition })).toEqual({ queues: [{ groupId, members: 1 }] })
   expect(await wire.ask(listGroups, { partition })).toEqual({ groups: [] })
@@ -96,7 +96,7 @@ it('a queue -> is hidden from the APIs of consumer groups, and loses a worker wi
     await expectRefusal(request(), 'INCONSISTENT_GROUP_PROTOCOL', 'vltava queue')
   await expectRefusal(wire.ask(deleteQueue, { groupId, topics: null }), 'NON_EMPTY_GROUP')
   second.connection.abort()
-  await virtual.pass(1_200)
+  await stage.pass(1_200)
   await wire.ask(deleteQueue, { groupId, topics: null })
   const { groupsMemoryUse, membersMemoryUse } = broker!.groups.memory
   expect([groupsMemoryUse.usedBytes, membersMemoryUse.usedBytes]).toEqual([0, 0])
@@ -148,12 +148,12 @@ it.each<[string, (queue: WiredQueue, stateEpoch: number) => Promise<unknown>]>([
   'Q-02: a coordinator that is cut off gets %s -> it neither confirms nor fences',
   async (_name, request) => {
     const queue = await new WiredQueue().start()
-    const { virtual, coordinator, others } = queue
+    const { stage, coordinator, others } = queue
     await queue.join('w')
     const { stateEpoch } = await queue.load(1)
     for (const { name } of others) {
-      virtual.network.blockOneWay(name, coordinator.name)
-      virtual.network.blockOneWay(coordinator.name, name)
+      stage.network.blockOneWay(name, coordinator.name)
+      stage.network.blockOneWay(coordinator.name, name)
     }
     await expectRefusal(request(queue, stateEpoch), 'COORDINATOR_NOT_AVAILABLE')
   },
@@ -195,7 +195,7 @@ it("describe -> the leader's locks while its state epoch lasts, and the records 
     [null, 10],
     [null, 0],
   ])
-  const leader = await new Wire(queue.virtual).connect(queue.orders.leaders[0]!)
+  const leader = await new Wire(queue.stage).connect(queue.orders.leaders[0]!)
   const topics = [{ topicId: queue.orders.id, partitions: [0] }]
   await leader.ask(shareFetch, {
     groupId,

@@ -1,5 +1,6 @@
 // The group "billing" of a virtual cluster, spoken to request by request: no client retries or hides anything.
-import { expect, onTestFinished } from 'vitest'
+
+import { expect } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../../../src/formats/protocol/api.ts'
 import { describeGroup } from '../../../src/formats/protocol/groups/group-admin.ts'
@@ -17,8 +18,7 @@ import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 import { SimulatedClock } from '../../../src/testing/simulation/simulated-clock.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
-import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
-import { lines, VirtualTopic } from '../../scenarios/virtual-topic.ts'
+import { lines, Stage, type VirtualTopic } from '../../support/stage.ts'
 
 export const groupId = 'billing'
 
@@ -26,14 +26,14 @@ export class Wire {
   /** Members that were asked for a heartbeat. */
   readonly told: string[] = []
   connection!: Connection
-  readonly #virtual: VirtualCluster
+  readonly #stage: Stage
 
-  constructor(virtual: VirtualCluster) {
-    this.#virtual = virtual
+  constructor(stage: Stage) {
+    this.#stage = stage
   }
 
   async connect(node: SimulatedNode): Promise<this> {
-    const { kernel, network } = this.#virtual
+    const { kernel, network } = this.#stage
     const clock = new SimulatedClock({ kernel })
     const log = new RecordingLog()
     const router = new Router(log)
@@ -54,7 +54,7 @@ export class Wire {
       asPeer: null,
       timeoutMs: 1_000,
     })
-    this.connection = (await this.#virtual.done(opening)).connection
+    this.connection = (await this.#stage.done(opening)).connection
     return this
   }
 
@@ -64,12 +64,12 @@ export class Wire {
   }
 
   ask<A extends AnyApi>(api: A, request: RequestOf<A>): Promise<ResponseOf<A>> {
-    return this.#virtual.done(this.send(api, request))
+    return this.#stage.done(this.send(api, request))
   }
 }
 
 export class WiredGroup {
-  readonly virtual: VirtualCluster
+  readonly stage: Stage
   readonly admin: Client['admin']
   /** To the coordinator. */
   readonly wire: Wire
@@ -81,26 +81,25 @@ export class WiredGroup {
   readonly #answers = new Map<string, ResponseOf<typeof groupHeartbeat>>()
 
   constructor(settings: Readonly<Record<string, number | string>> = {}) {
-    this.virtual = new VirtualCluster({
+    this.stage = new Stage({
       seed: 1,
       nodes: 3,
       settings: { 'offsets.topic.num.partitions': 2, ...settings },
     })
-    for (const node of this.virtual.cluster.nodes) node.start()
-    this.admin = this.virtual.cluster.client().client.admin
-    this.wire = new Wire(this.virtual)
-    onTestFinished(() => expect(this.virtual.failures).toEqual([]))
+    for (const node of this.stage.nodes) node.start()
+    this.admin = this.stage.newClient().admin
+    this.wire = new Wire(this.stage)
   }
 
   async start(): Promise<this> {
-    const { virtual, wire } = this
-    await virtual.untilAllReady()
-    this.orders = await VirtualTopic.create(virtual, { name: 'orders', partitions: 2 })
+    const { stage, wire } = this
+    await stage.untilAllReady()
+    this.orders = await stage.createTopic({ name: 'orders', partitions: 2 })
     await this.orders.send(lines('order', 10))
-    await wire.connect(virtual.cluster.node(1))
+    await wire.connect(stage.node(1))
     const { partition } = await wire.ask(findCoordinator, { groupId, create: true })
-    await virtual.pass(200)
-    this.store = await VirtualTopic.find(virtual, OFFSETS_TOPIC)
+    await stage.pass(200)
+    this.store = await stage.findTopic(OFFSETS_TOPIC)
     this.store.partition = partition
     await this.follow()
     return this
@@ -111,13 +110,13 @@ export class WiredGroup {
   }
 
   get others(): readonly SimulatedNode[] {
-    return this.virtual.cluster.nodes.filter((node) => node !== this.coordinator)
+    return this.stage.nodes.filter((node) => node !== this.coordinator)
   }
 
   /** Connects to the coordinator when there is one. */
   async follow(): Promise<void> {
-    await this.virtual.until(() => this.store.leaders.length > 0)
-    await this.virtual.pass(300)
+    await this.stage.until(() => this.store.leaders.length > 0)
+    await this.stage.pass(300)
     await this.wire.connect(this.coordinator)
   }
 

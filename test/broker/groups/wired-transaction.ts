@@ -41,7 +41,7 @@ export class WiredTransaction {
   }
 
   commitOffset(memberId: string | null, offset: number): Promise<void> {
-    return this.#group.virtual.done(this.sendOffset(memberId, offset))
+    return this.#group.stage.done(this.sendOffset(memberId, offset))
   }
 
   /** Resolves when the decision is stored; the markers follow. */
@@ -68,10 +68,10 @@ export class WiredTransaction {
   }
 
   async #ask<T>(call: (coordinator: BrokerNode['transactions']) => Promise<T>): Promise<T> {
-    const { virtual } = this.#group
-    const { brokerId } = await virtual.done(
+    const { stage } = this.#group
+    const { brokerId } = await stage.done(
       this.#broker.transactions.find(this.producer.transactionalId, { create: true }),
     )
-    return virtual.done(call(virtual.cluster.node(brokerId).server!.broker!.transactions))
+    return stage.done(call(stage.node(brokerId).server!.broker!.transactions))
   }
 }

@@ -2,7 +2,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { createHandler } from '../../../src/http/handler.ts'
 import { type Topic, text } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
-import { toArray } from '../../client/typed/stage.ts'
+import { toArray } from '../../support/promises.ts'
 
 const id = 'request-1'
 

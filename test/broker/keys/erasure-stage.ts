@@ -1,10 +1,11 @@
 // One broker with the indexed topic `t`, for the tests of erasures.
+
 import { onTestFinished } from 'vitest'
 import { type Topic, text } from '../../../src/index.ts'
 import type { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
 import { type StartClusterOptions, startCluster } from '../../../src/testing/index.ts'
-import { toArray } from '../../client/typed/stage.ts'
 import { filesContaining } from '../../io/storage/file-search.ts'
+import { toArray } from '../../support/promises.ts'
 
 export const valuesOf = async <Value>(topic: Topic<Value>, keys?: string[]) =>
   (await toArray(topic.records({ follow: false, keys }))).map(({ value }) => value)

@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { ErasureLookup } from '../../../src/broker/key-filter/unerased-log.ts'
 import { text } from '../../../src/index.ts'
-import { toArray } from '../../client/typed/stage.ts'
+import { toArray } from '../../support/promises.ts'
 import { start, valuesOf } from './erasure-stage.ts'
 
 describe('erase', () => {

@@ -5,7 +5,7 @@ import { BatchRecompressor } from '../../../src/broker/requests/batch-compressio
 import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import { partitionForKey } from '../../../src/formats/record/key-partition.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
-import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
+import { startStage } from '../../support/stage.ts'
 import { keySamples } from './key-samples.ts'
 
 const KEYS = Array.from({ length: 12 }, (_, i) => `k${i}`)
@@ -18,12 +18,9 @@ const outcomeOf = (work: Promise<unknown>): Promise<string> =>
 
 async function start({ seed = 1, nodes = 1, configs = {} } = {}) {
   const settings = { 'transaction.state.log.num.partitions': 1 }
-  const virtual = new VirtualCluster({ seed, nodes, settings })
-  onTestFinished(() => expect(virtual.failures).toEqual([]))
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  const run = <T>(work: Promise<T>) => virtual.done(work, 200_000)
-  const { client } = virtual.cluster.client()
+  const stage = await startStage({ seed, nodes, settings })
+  const run = <T>(work: Promise<T>) => stage.done(work, 200_000)
+  const client = stage.newClient()
   const topic = client.topic('t', { value: text() })
   await run(topic.create({ partitions: 3, configs }))
   await run(topic.sendAll([{ value: 'keyless' }, ...KEYS.map((key) => ({ key, value: key }))]))
@@ -31,7 +28,7 @@ async function start({ seed = 1, nodes = 1, configs = {} } = {}) {
     client.admin.alterConfigs({ topic: 't', set: { 'key.index': 'true' }, timeoutMs })
   const get = (keys: readonly string[]) =>
     run(Promise.all(keys.map(async (key) => (await topic.get(key))?.value)))
-  return { virtual, run, client, admin: client.admin, topic, addIndex, get }
+  return { stage, run, client, admin: client.admin, topic, addIndex, get }
 }
 
 describe('adding the key index', () => {
@@ -66,28 +63,28 @@ describe('adding the key index', () => {
   })
 
   it('too few replicas -> the call and gets time out, and the check ends by itself after a restart', async () => {
-    const { virtual, run, topic, addIndex, get } = await start({
+    const { stage, run, topic, addIndex, get } = await start({
       nodes: 3,
       configs: { 'min.insync.replicas': '3' },
     })
-    virtual.cluster.node(3).kill()
-    await virtual.pass(10_000)
+    stage.node(3).kill()
+    await stage.pass(10_000)
     expect(await run(outcomeOf(addIndex(3_000)))).toBe('KEY_INDEX_LOADING')
     expect(await run(outcomeOf(topic.get('k1', { timeout: '1s' })))).toBe('KEY_INDEX_LOADING')
-    const partitionsLeft = () => keySamples(virtual.cluster.node(1), 'vltava_key_check_partitions_left')
+    const partitionsLeft = () => keySamples(stage.node(1), 'vltava_key_check_partitions_left')
     expect(await partitionsLeft()).toEqual([{ labels: { topic: 't' }, value: 3 }])
     // The first pass is over, so the leaders enforce the partitions already.
-    const producer = virtual.cluster.client().client.producer({ acks: 1 })
+    const producer = stage.newClient().producer({ acks: 1 })
     expect(await run(outcomeOf(producer.send({ topic: 't', value: '1', ...STRAY })))).toBe('INVALID_RECORD')
-    for (const id of [1, 2]) virtual.cluster.node(id).kill()
-    for (const node of virtual.cluster.nodes) node.start()
+    for (const id of [1, 2]) stage.node(id).kill()
+    for (const node of stage.nodes) node.start()
     expect(await get(KEYS)).toEqual(KEYS)
-    await virtual.untilAllReady()
+    await stage.untilAllReady()
     expect(await partitionsLeft()).toEqual([])
   })
 
   it('a misplaced key is being compressed during the whole check -> it is refused', async () => {
-    const { virtual, run, topic, addIndex } = await start({ configs: { 'compression.type': 'gzip' } })
+    const { stage, run, topic, addIndex } = await start({ configs: { 'compression.type': 'gzip' } })
     const compressed = deferred<void>()
     const spy = vi.spyOn(BatchRecompressor.prototype, 'recompress').mockImplementationOnce(function (
       this: BatchRecompressor,
@@ -98,7 +95,7 @@ describe('adding the key index', () => {
     })
     onTestFinished(() => spy.mockRestore())
     const sending = outcomeOf(topic.send('1', STRAY))
-    await virtual.until(() => spy.mock.calls.length > 0)
+    await stage.until(() => spy.mock.calls.length > 0)
     await run(addIndex())
     compressed.resolve()
     expect(await run(sending)).toBe('INVALID_RECORD')
@@ -107,11 +104,11 @@ describe('adding the key index', () => {
   it('writers, a misplaced key and a crash at random times -> the index has every record, or is refused', async () => {
     const outcomes = new Set<string>()
     for (let seed = 1; seed <= 16; seed++) {
-      const { virtual, run, topic, addIndex, get } = await start({ seed, nodes: 3 })
+      const { stage, run, topic, addIndex, get } = await start({ seed, nodes: 3 })
       const random = seededRandom(seed)
       const [strayAt, crashAt] = [random.below(30), random.below(45)]
-      const victim = virtual.cluster.node(1 + random.below(3))
-      const other = virtual.cluster.client().client.topic('t', { value: text() })
+      const victim = stage.node(1 + random.below(3))
+      const other = stage.newClient().topic('t', { value: text() })
       const adding = outcomeOf(addIndex())
       const keys = Array.from({ length: 45 }, (_, i) => `new${i}`)
       const sends: Promise<unknown>[] = []
@@ -119,7 +116,7 @@ describe('adding the key index', () => {
         sends.push(topic.send(key, { key }))
         if (i === strayAt) sends.push(outcomeOf(other.send('1', STRAY)))
         if (i === crashAt) victim.losePower()
-        await virtual.pass(1)
+        await stage.pass(1)
       }
       victim.start()
       const [outcome] = await run(Promise.all([adding, ...sends]))

@@ -4,7 +4,7 @@ import { handleAppend } from '../../../src/broker/keys/append-flow.ts'
 import { json } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import { BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
 import { HEALTHY_DISK } from '../../../src/testing/simulation/simulated-disk.ts'
-import { start } from './key-index-stage.ts'
+import { start } from './indexed-topic.ts'
 
 describe('KEY-02: a write arrives while the lookup waits for a file', () => {
   it.each([
@@ -13,11 +13,11 @@ describe('KEY-02: a write arrives while the lookup waits for a file', () => {
     ['a timer', false],
     ['a timer', true],
   ])('%s, and the tail becomes a run: %s -> a conflict', async (writer, flushes) => {
-    const { virtual, run, topic, log, fill, indexOn } = await start({ nodes: 1 })
+    const { stage, run, topic, log, fill, indexOn } = await start({ nodes: 1 })
     const [leader] = log.leaders
     const { version } = await run(topic.append('ada', ['first']))
     await fill()
-    await virtual.pass(2_000)
+    await stage.pass(2_000)
     let isHeld = false
     leader!.disk.extraDelayMs = (kind) => {
       if (kind !== 'read' || isHeld) return 0
@@ -25,10 +25,10 @@ describe('KEY-02: a write arrives while the lookup waits for a file', () => {
       return 4_000
     }
     const appending = topic.append('ada', ['stale'], { ifVersion: version }).catch((error) => error)
-    await virtual.until(() => isHeld)
-    const other = virtual.cluster.client().client.topic('t', { value: json() })
+    await stage.until(() => isHeld)
+    const other = stage.newClient().topic('t', { value: json() })
     await run(other.send('between', { key: 'ada', delay: writer === 'a timer' ? '10ms' : undefined }))
-    await virtual.pass(1_500)
+    await stage.pass(1_500)
     if (flushes) await fill()
     const error = await run(appending)
     const current = (await run(topic.get('ada')))!
@@ -59,9 +59,9 @@ describe('an indexed topic', () => {
   })
 
   it('an item is written, but not committed in time -> its outcome is unknown, and that of its repeat is a refusal', async () => {
-    const { virtual, run, topic, log } = await start()
+    const { stage, run, topic, log } = await start()
     await run(topic.append('other', [0]))
-    const followers = virtual.cluster.nodes.filter((node) => node !== log.leaders[0])
+    const followers = stage.nodes.filter((node) => node !== log.leaders[0])
     for (const node of followers) node.pause()
     const { registry, counters, keys, responseBudget, environment } = log.leaders[0]!.server!.broker!
     const key = Uint8Array.of(97)
@@ -99,7 +99,7 @@ describe('an indexed topic', () => {
       expect.stringMatching(/^refused: An item has a record with another key/),
     ])
     for (const node of followers) node.resume()
-    await virtual.pass(100)
+    await stage.pass(100)
     expect(await run(topic.get('a'))).toMatchObject({ value: 1, offset: 1 })
   })
 
@@ -113,18 +113,18 @@ describe('an indexed topic', () => {
 
   it('KEY-07: an unclean election loses indexed records -> their versions and ids are void on every replica', async () => {
     const configs = { 'unclean.leader.election.enable': 'true', 'min.insync.replicas': '1' }
-    const { virtual, run, client, topic, log, fill, indexOn } = await start({ nodes: 6, configs })
+    const { stage, run, client, topic, log, fill, indexOn } = await start({ nodes: 6, configs })
     await run(client.admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [4, 5, 6] }]))
-    await virtual.until(() => log.image.reassignment === null && log.leaders[0]?.id === log.image.leader)
+    await stage.until(() => log.image.reassignment === null && log.leaders[0]?.id === log.image.leader)
     const old = log.leaders[0]!
-    const others = virtual.cluster.nodes.filter((node) => node.id > 3 && node !== old)
+    const others = stage.nodes.filter((node) => node.id > 3 && node !== old)
     for (const node of others) node.kill()
     const lost = await run(topic.append('ada', ['lost'], { id: 'one' }))
     await fill()
-    await virtual.until(() => indexOn(old).runs.length > 0)
+    await stage.until(() => indexOn(old).runs.length > 0)
     old.kill()
     for (const node of others) node.start()
-    await virtual.until(() => log.leaders.length > 0, 120_000)
+    await stage.until(() => log.leaders.length > 0, 120_000)
     expect(await run(topic.append('ada', ['new'], { id: 'one' }))).toMatchObject({
       offset: lost.offset,
       duplicate: false,
@@ -158,7 +158,7 @@ describe('an indexed topic', () => {
   })
 
   it('KEY-06: a full disk fails an item for which its duplicate waits -> stored once, later', async () => {
-    const { virtual, run, topic, log } = await start({ nodes: 1 })
+    const { stage, run, topic, log } = await start({ nodes: 1 })
     const { disk } = log.leaders[0]!
     await run(topic.append('other', [0]))
     disk.faults = { ...HEALTHY_DISK, isFullForSegmentWrites: true }
@@ -167,7 +167,7 @@ describe('an indexed topic', () => {
     const sending = Promise.all(
       [value, 'repeat'].map((one) => topic.send(one, { key: 'ada', id: 'one', timeout: '1m' })),
     )
-    await virtual.pass(1_000)
+    await stage.pass(1_000)
     expect(await run(topic.get('ada'))).toBeNull()
     disk.faults = HEALTHY_DISK
     expect(await run(sending)).toMatchObject([
@@ -178,13 +178,13 @@ describe('an indexed topic', () => {
   })
 
   it('a replaced disk, then a reassignment -> each replica serves the keys, and the new leader knows ids and versions', async () => {
-    const { virtual, run, client, topic, log, fill } = await start({ nodes: 4 })
+    const { stage, run, client, topic, log, fill } = await start({ nodes: 4 })
     const first = await run(topic.append('ada', [1, 2], { id: 'one' }))
     const after = (await fill(500)).at(-1)!.token
     const wiped = log.leaders[0]!
     wiped.kill()
     wiped.wipeDisk()
-    await virtual.pass(10_000)
+    await stage.pass(10_000)
     wiped.start()
     await log.untilFull()
     for (const readFrom of log.image.replicas)
@@ -192,11 +192,11 @@ describe('an indexed topic', () => {
         value: 2,
         version: first.version,
       })
-    const spare = virtual.cluster.nodes.find(({ id }) => !log.image.replicas.includes(id))!
+    const spare = stage.nodes.find(({ id }) => !log.image.replicas.includes(id))!
     const replicas = [spare.id, ...log.image.replicas.filter((id) => id !== wiped.id)]
-    await virtual.until(() => log.leaders[0] === wiped)
+    await stage.until(() => log.leaders[0] === wiped)
     await run(client.admin.reassignPartitions([{ topic: 't', partition: 0, replicas }]))
-    await virtual.until(() => log.leaders[0] === spare && log.replicaOn(wiped) === null)
+    await stage.until(() => log.leaders[0] === spare && log.replicaOn(wiped) === null)
     expect(await run(topic.append('ada', [9], { id: 'one' }))).toMatchObject({ ...first, duplicate: true })
     expect((await run(topic.append('ada', [3], { ifVersion: first.version }))).offset).toBe(502)
     expect(wiped.server!.broker!.featureMemory.key_indexes!.usedBytes).toBe(0)
@@ -217,21 +217,21 @@ describe('an indexed topic', () => {
   })
 
   it('KEY-10: the index must be rebuilt from a corrupt log -> an error and a health problem, never "absent"', async () => {
-    const { virtual, run, topic, log, fill, indexOn } = await start({
+    const { stage, run, topic, log, fill, indexOn } = await start({
       nodes: 1,
       configs: { 'segment.bytes': '16384' },
     })
     const node = log.leaders[0]!
     await run(topic.append('ada', [1]))
     for (let round = 0; round < 3; round++) await fill(100, 'x'.repeat(100))
-    await virtual.pass(2_000)
+    await stage.pass(2_000)
     const { runs, context } = indexOn(node)
     node.stop()
-    await virtual.until(() => node.currentIncarnation === null)
+    await stage.until(() => node.currentIncarnation === null)
     for (const path of [runs[0]!.path, `${context.directory}/${'0'.repeat(20)}.log`])
       expect(node.disk.fileSystem.flip(path, 68, 1)).toBe(true)
     node.start()
-    await virtual.untilAllReady()
+    await stage.untilAllReady()
     const refusal = { code: 'KEY_INDEX_LOADING', message: expect.stringContaining('CORRUPT_MESSAGE') }
     await expect(run(topic.get('ada', { timeout: '5s' }))).rejects.toMatchObject(refusal)
     await expect(run(topic.append('ada', [2], { ifVersion: null, timeout: '5s' }))).rejects.toMatchObject(

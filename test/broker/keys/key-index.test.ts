@@ -1,12 +1,12 @@
 // The key index in a whole cluster. The smallest budget makes the brokers write and merge runs.
 import { describe, expect, it } from 'vitest'
-import { start } from './key-index-stage.ts'
+import { start } from './indexed-topic.ts'
 
 describe('an indexed topic', () => {
   it.each(['commit', 'abort'])(
     'KEY-08: a transaction holds one key until its %s -> other keys go on',
     async (end) => {
-      const { virtual, run, client, topic, log } = await start({ nodes: 1 })
+      const { stage, run, client, topic, log } = await start({ nodes: 1 })
       const { version } = await run(topic.append('ada', ['before']))
       let finish!: () => void
       const transaction = client.transaction(async (tx) => {
@@ -16,7 +16,7 @@ describe('an indexed topic', () => {
         })
         if (end === 'abort') throw new Error('abort')
       })
-      await virtual.until(() => finish !== undefined && log.replicaOn(log.leaders[0]!)!.highWatermark === 2)
+      await stage.until(() => finish !== undefined && log.replicaOn(log.leaders[0]!)!.highWatermark === 2)
       const waiting = topic.append('ada', ['after'], { ifVersion: version }).then(
         () => 'stored',
         (error) => error.code,
@@ -41,7 +41,7 @@ describe('an indexed topic', () => {
       'delete.retention.ms': '0',
       'min.cleanable.dirty.ratio': '0',
     }
-    const { virtual, run, topic, log, fill } = await start({
+    const { stage, run, topic, log, fill } = await start({
       nodes: 1,
       configs,
       settings: { 'broker.heartbeat.interval.ms': 2_000, 'broker.session.timeout.ms': 9_000 },
@@ -50,8 +50,8 @@ describe('an indexed topic', () => {
     await run(topic.append('bob', [1], { id: 'removed' }))
     await run(topic.append('bob', [null]))
     for (let round = 0; round < 4; round++) await fill(100, 'x'.repeat(100))
-    await virtual.until(() => log.replicaOn(log.leaders[0]!)!.log.compaction.removedBelow > 2, 900_000)
-    await virtual.pass(100)
+    await stage.until(() => log.replicaOn(log.leaders[0]!)!.log.compaction.removedBelow > 2, 900_000)
+    await stage.pass(100)
     expect(await run(topic.append('ada', [9], { id: 'kept' }))).toMatchObject({ ...kept, duplicate: true })
     expect(await run(topic.get('bob'))).toBeNull()
     expect((await run(topic.append('bob', [2], { id: 'removed', ifVersion: null }))).duplicate).toBe(false)

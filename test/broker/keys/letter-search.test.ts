@@ -1,17 +1,18 @@
 // The search of one broker for the copies of an erasure. The source has no marker, as if it had expired, so only a search finds them.
+
 import { describe, expect, it } from 'vitest'
 import { LetterEraser } from '../../../src/broker/upkeep/letter-eraser.ts'
 import { type LetterSpec, letter, recordsOf, sendAll, valuesOf } from '../../client/dead-letters/letters.ts'
-import { OLD, Site, TIERED } from '../object-storage/restore/site.ts'
+import { dataKeysOf, fillTopic, OLD, startSite, TIERED } from '../object-storage/restore/site.ts'
 import { testContext } from '../test-context.ts'
 
 const ERASURE = { topic: 'orders', partition: 0, key: new TextEncoder().encode('ada'), offset: 10 }
 
 async function start(configs: Readonly<Record<string, string>> = {}) {
-  const site = await Site.start({ url: OLD })
-  await site.fill('orders', { 'key.index': 'true' })
+  const site = await startSite({ url: OLD })
+  await fillTopic(site, 'orders', { 'key.index': 'true' })
   await site.done(site.admin.createTopic({ name: 'failed', partitions: 1, configs }))
-  const { environment, context } = site.virtual.cluster.nodes[0]!.server!.broker!
+  const { environment, context } = site.nodes[0]!.server!.broker!
   const time = { nowMs: 0, stepMs: 0 }
   const clock = Object.assign(Object.create(null), {
     monotonicMs: () => (time.nowMs += time.stepMs),
@@ -78,8 +79,8 @@ describe('the search for the copies of an erasure', () => {
     await write('copy', { key: 'ada' })
     await search()
     await clean()
-    await site.virtual.pass(10_000)
-    expect(site.dataKeys('failed')).not.toEqual([])
+    await site.pass(10_000)
+    expect(dataKeysOf(site, 'failed')).not.toEqual([])
     await clean()
     expect((await search()).copies).toMatchObject([FAILED])
   })

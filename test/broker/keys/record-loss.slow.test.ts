@@ -1,13 +1,13 @@
 import { describe, expect, it, vi } from 'vitest'
 import { acceptLoss } from '../../../src/cli/partition.ts'
 import { capture } from '../../cli/capture.ts'
-import { start, TARGET } from './record-loss-stage.ts'
+import { start, TARGET } from './record-loss.ts'
 
 describe('a corrupt record that no replica has', () => {
   it.each(['delete', 'compact'])(
     'policy %s -> health fails; after the loss is accepted, the index works, also after a power loss',
     async (policy) => {
-      const { virtual, run, admin, topic, send, damage, get, read } = await start([1], {
+      const { stage, run, admin, topic, send, damage, get, read } = await start([1], {
         'cleanup.policy': policy,
       })
       await send('a1', 'a2', 'b1', 'c1', 'd1')
@@ -27,9 +27,9 @@ describe('a corrupt record that no replica has', () => {
       for (let i = 0; i < 2; i++) {
         expect([await get('a'), await get('c'), await read()]).toEqual(['a1', 'c2', ['a1', 'b1', 'd1', 'c2']])
         expect((await run(admin.cluster.health())).problems).toEqual([])
-        virtual.cluster.node(1).losePower()
-        virtual.cluster.node(1).start()
-        await virtual.untilAllReady()
+        stage.node(1).losePower()
+        stage.node(1).start()
+        await stage.untilAllReady()
       }
     },
   )
@@ -50,32 +50,32 @@ describe('a corrupt record that no replica has', () => {
   })
 
   it('a follower has it, and has yet to deliver it -> refused, and repaired', async () => {
-    const { virtual, log, send, damage, accept, get } = await start([2, 3])
+    const { stage, log, send, damage, accept, get } = await start([2, 3])
     await send('a1', 'a2', 'b1')
     await damage([1])
-    const follower = virtual.cluster.node(5 - log.image.leader!)
+    const follower = stage.node(5 - log.image.leader!)
     const { health } = log.replicaOn(follower)!.log
     const { path, position } = health.corruptRanges[0]!
     const repair = vi.spyOn(log.replicaOn(log.leaders[0]!)!.log.repair, 'repair').mockResolvedValue(false)
     follower.disk.fileSystem.flip(path, position + 66, 1)
-    await virtual.done(health.verifySegment(log.replicaOn(follower)!.log.files.segments.first))
+    await stage.done(health.verifySegment(log.replicaOn(follower)!.log.files.segments.first))
     await expect(accept()).rejects.toThrow(/has records at offsets 1 to 1/)
     repair.mockRestore()
-    await virtual.pass(35_000)
+    await stage.pass(35_000)
     expect(await get('a')).toBe('a2')
   })
 
   it('two replicas -> refused while one is down; accepted once both report the damage', async () => {
-    const { virtual, log, send, damage, accept, get } = await start([2, 3])
+    const { stage, log, send, damage, accept, get } = await start([2, 3])
     await send('a1', 'a2', 'b1')
     await damage([1])
-    const follower = virtual.cluster.node(5 - log.image.leader!)
+    const follower = stage.node(5 - log.image.leader!)
     follower.kill()
     await expect(accept()).rejects.toThrow(/replica on broker \d may have the records/)
     follower.start()
-    await virtual.untilAllReady()
+    await stage.untilAllReady()
     await accept()
-    await virtual.until(() => log.replicaOn(follower)!.log.health.corruptRanges.length === 0, 60_000)
+    await stage.until(() => log.replicaOn(follower)!.log.health.corruptRanges.length === 0, 60_000)
     expect(await get('a')).toBe('a1')
   })
 
@@ -85,14 +85,14 @@ describe('a corrupt record that no replica has', () => {
     ['a committed record', 4, ['c1', 'f1']],
     ['a commit marker before an abort', 5, null],
   ])('%s -> no other record changes its outcome', async (_, offset, expected) => {
-    const { run, client, virtual, send, damage, accept, read } = await start()
+    const { run, client, stage, send, damage, accept, read } = await start()
     for (const values of [['a1', 'b1'], ['c1', 'd1'], ['e1']]) {
       const ended = client.transaction(async (tx) => {
         for (const value of values) await tx.send({ topic: 't', key: value[0]!, value })
         if (values[0] !== 'c1') throw new Error('abort')
       })
       await run(ended.catch(() => {}))
-      await virtual.pass(500)
+      await stage.pass(500)
     }
     await send('f1')
     await damage([offset])

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { start, TARGET } from './record-loss-stage.ts'
+import { start, TARGET } from './record-loss.ts'
 
 describe('a corrupt record that no replica has', () => {
   it('more damage after the listing -> it is not given up', async () => {

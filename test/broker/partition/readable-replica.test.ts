@@ -1,4 +1,5 @@
 // Reads of consumers from a follower, in sessions and without: broker 1 follows broker 2 in epoch 3.
+
 import { describe, expect, it } from 'vitest'
 import { ConsumerFetch } from '../../../src/broker/fetch/consumer-fetch.ts'
 import type { FetchResult } from '../../../src/broker/fetch/fetch-data.ts'
@@ -11,8 +12,8 @@ import { baseOffsetOf, nextOffsetOf } from '../../../src/formats/record/batch-fo
 import { forEachBatch } from '../../../src/formats/record/batch-reader.ts'
 import type { Connection } from '../../../src/io/net/connection.ts'
 import { UNRESTRICTED } from '../../../src/security/acl/permissions.ts'
-import { settled } from '../../io/storage/append/gated-disk.ts'
 import { stamped, type TestLogOptions, TOPIC_ID } from '../../io/storage/fixtures.ts'
+import { nextTurn } from '../../support/promises.ts'
 import { type HostedPartition, hostedPartition } from '../hosted-partition.ts'
 
 type PartitionRequest = RequestOf<typeof fetch>['partitions'][number]
@@ -75,17 +76,17 @@ async function following(
           answer.seen = error
         },
       )
-      await settled()
+      await nextTurn()
       return answer
     },
     async answers(response) {
       const role = partition.follower!
       const records = { kind: 'records', batches: [], highWatermark: 2, logStartOffset: 0 } as const
       const step = role.handleResponse(role.nextFetch()!, { ...records, ...response })
-      await settled()
+      await nextTurn()
       partition.written(partition.log.logEndOffset)
       await step
-      await settled()
+      await nextTurn()
     },
   }
 }
@@ -145,7 +146,7 @@ describe.each(['plain', 'session'] as const)('a consumer that reads from a follo
     const later = await ask(2, { lastFetchedEpoch: 2 })
     expect([first.seen, later.seen]).toEqual(['pending', 'pending'])
     follower.onLeaderHighWatermark({ leaderEpoch: 3, highWatermark: 4 })
-    await settled()
+    await nextTurn()
     expect([first.seen, later.seen]).toEqual([
       [2, 4],
       [2, 4],
@@ -168,7 +169,7 @@ describe.each(['plain', 'session'] as const)('a consumer that reads from a follo
     await answers({})
     const waiting = await ask(2)
     clock.advance(WAIT_MS)
-    await settled()
+    await nextTurn()
     expect(waiting.seen).toBe('nothing')
   })
 
@@ -177,7 +178,7 @@ describe.each(['plain', 'session'] as const)('a consumer that reads from a follo
     await answers({})
     const waiting = await ask(2)
     await update({ leaderEpoch: 4, partitionEpoch: 5 })
-    await settled()
+    await nextTurn()
     expect(waiting.seen).toBe('NOT_LEADER_OR_FOLLOWER')
     expect(await ask(2)).toEqual({ seen: 'FENCED_LEADER_EPOCH' })
   })
@@ -187,7 +188,7 @@ describe.each(['plain', 'session'] as const)('a consumer that reads from a follo
     await answers({})
     const waiting = await ask(2)
     await update({ isr: [2], partitionEpoch: 5 })
-    await settled()
+    await nextTurn()
     expect(waiting.seen).toBe('NOT_LEADER_OR_FOLLOWER')
     expect(await ask(0)).toEqual({ seen: 'NOT_LEADER_OR_FOLLOWER' })
     await update({ observers: [1], partitionEpoch: 6 })
@@ -205,7 +206,7 @@ describe.each(['plain', 'session'] as const)('a consumer that reads from a follo
     expect(waiting.seen).toBe('pending')
     clock.advance(1)
     partition.tick()
-    await settled()
+    await nextTurn()
     expect(waiting.seen).toBe('OFFSET_NOT_AVAILABLE')
     expect(await ask(0)).toEqual({ seen: [0, 2] })
     contact.heardAtMs = clock.monotonicMs()
@@ -268,7 +269,7 @@ describe('a follower whose log is cut off', () => {
     await follower.handleResponse(follower.nextFetch()!, {
       ...{ kind: 'diverging', epoch: 2, endOffset: 3, logStartOffset: 0 },
     })
-    await settled()
+    await nextTurn()
     expect(waiting.seen).toBe('OFFSET_NOT_AVAILABLE')
   })
 

@@ -1,4 +1,5 @@
 // Role changes of one partition whose store responds when the test says so.
+
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import type { PartitionHistory } from '../../../src/broker/object-storage/reads/remote-history.ts'
@@ -7,8 +8,8 @@ import { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-syst
 import type { LocalStart } from '../../../src/io/storage/partition-log/log-truncation.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { emptyRange, type RemoteLog, type RemoteRange } from '../../../src/model/object-storage/remote-log.ts'
-import { settled } from '../../io/storage/append/gated-disk.ts'
 import { baseOffsetsOf, batchOf, openTestLog, stamped } from '../../io/storage/fixtures.ts'
+import { nextTurn } from '../../support/promises.ts'
 import { hostedPartition } from '../hosted-partition.ts'
 
 const ELECTED = { leader: 1, leaderEpoch: 4 }
@@ -82,7 +83,7 @@ describe('a new leader', () => {
       { epoch: 1, startOffset: 0 },
       { epoch: 2, startOffset: 1 },
     ])
-    await settled()
+    await nextTurn()
     expect([0, 1, 4, 5].map((offset) => log.epochs.epochAt(offset))).toEqual([1, 2, 2, 4])
   })
 
@@ -93,7 +94,7 @@ describe('a new leader', () => {
     expect(() => partition.requireLeader()).toThrow(/loading this partition from the object store/)
     await update({ leader: 2, leaderEpoch: 5 })
     response.resolve(startAt(9))
-    await settled()
+    await nextTurn()
     expect([partition.follower?.leaderEpoch, log.logEndOffset]).toEqual([5, 5])
   })
 
@@ -108,7 +109,7 @@ describe('a new leader', () => {
       },
     })
     await update({ ...ELECTED, remoteLog: remoteLogOf({ startOffset: 7, endOffset: 10 }, DOWNLOAD) })
-    await settled()
+    await nextTurn()
     await update({ partitionEpoch: 5 })
     expect([partition.leader, partition.remote!.problem]).toEqual([null, expect.stringContaining('is down')])
     clock.advance(100)
@@ -151,7 +152,7 @@ describe('a follower', () => {
     const endAfterResponse = async (logStartOffset: number): Promise<number> => {
       const response = { kind: 'error', code: 'OFFSET_MOVED_TO_TIERED_STORAGE', logStartOffset } as const
       await role.handleResponse(role.stateMachine.nextFetch()!, response)
-      await settled()
+      await nextTurn()
       return log.logEndOffset
     }
     expect(await endAfterResponse(10)).toBe(5)
@@ -187,7 +188,7 @@ describe('local deletion without space for the producer state', () => {
         isFull = offset === 7
         await partition.requireLeader().append(batchAt(offset), -1).written
         await log.flush()
-        await settled()
+        await nextTurn()
       }
       partition.written(8)
       partition.flushed(8)

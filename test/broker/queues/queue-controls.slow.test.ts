@@ -1,22 +1,20 @@
 // Pause, order and limits in a cluster with real workers, on virtual time.
+
 import { afterEach, describe, expect, it } from 'vitest'
 import { type QueueRecord, type QueueWorkerOptions, text } from '../../../src/index.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
-import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
-import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
 import { sleep } from '../../simulation/run/operator.ts'
+import { type Stage, startStage } from '../../support/stage.ts'
 
-let virtual: VirtualCluster
+let stage: Stage
 
 async function start(partitions: number, count: number, keyOf?: (index: number) => string) {
   const settings = { 'offsets.topic.num.partitions': 1, 'transaction.state.log.num.partitions': 1 }
-  virtual = new VirtualCluster({ seed: 1, nodes: 3, settings })
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  const { client, clock } = virtual.cluster.client()
+  stage = await startStage({ seed: 1, nodes: 3, settings })
+  const { client, clock } = stage.cluster.client()
   const jobs = client.topic('jobs', { value: text() })
-  await virtual.done(jobs.create({ partitions }))
-  await virtual.done(
+  await stage.done(jobs.create({ partitions }))
+  await stage.done(
     Promise.all(
       Array.from({ length: count }, (_, i) =>
         jobs.send(`${i}`, { partition: i % partitions, key: keyOf?.(i) ?? null }),
@@ -26,7 +24,7 @@ async function start(partitions: number, count: number, keyOf?: (index: number) 
   const runs: { value: string; partition: number; atMs: number; running: number }[] = []
   const running = new Set<AbortSignal>()
   const work = (options: QueueWorkerOptions, handle: (record: QueueRecord<string>) => unknown = () => {}) =>
-    virtual.cluster
+    stage.cluster
       .client()
       .client.topic('jobs', { value: text() })
       .work(
@@ -49,16 +47,16 @@ async function start(partitions: number, count: number, keyOf?: (index: number) 
         { concurrency: 10, onError: () => {}, ...options },
       )
   const setPaused = (isPaused: boolean) =>
-    virtual.done(client.admin.groups.alterConfigs({ group: 'q', set: { 'share.paused': `${isPaused}` } }))
+    stage.done(client.admin.groups.alterConfigs({ group: 'q', set: { 'share.paused': `${isPaused}` } }))
   return { client, jobs, runs, work, setPaused, wait: (ms: number) => sleep(clock, ms) }
 }
 
 async function leaderOf(topic: string): Promise<SimulatedNode> {
-  return (await VirtualTopic.find(virtual, topic)).leaders[0]!
+  return (await stage.findTopic(topic)).leaders[0]!
 }
 
 afterEach(() => {
-  expect(virtual.failures).toEqual([])
+  expect(stage.failures).toEqual([])
 })
 
 describe('pause', () => {
@@ -69,19 +67,19 @@ describe('pause', () => {
       if (value === '0' && attempt === 1) throw new Error('later')
       if (value === '1') await wait(4_000)
     })
-    await virtual.until(() => runs.length === 2)
+    await stage.until(() => runs.length === 2)
     await setPaused(true)
-    await virtual.pass(1_250)
-    await virtual.done(jobs.send('2'))
-    await virtual.pass(5_000)
+    await stage.pass(1_250)
+    await stage.done(jobs.send('2'))
+    await stage.pass(5_000)
     const leader = await leaderOf('jobs')
     leader.losePower()
     work(options)
-    await virtual.pass(25_000)
+    await stage.pass(25_000)
     expect(runs).toHaveLength(2)
     expect(worker.health().progressing).toBe(true)
     await setPaused(false)
-    await virtual.pass(2_000)
+    await stage.pass(2_000)
     expect(runs.map(({ value }) => value).toSorted()).toEqual(['0', '0', '1', '2'])
   })
 })
@@ -90,14 +88,13 @@ describe('order by key', () => {
   it('JOB-17: the write of an accept hangs, and the leader dies -> the next job has not run before', async () => {
     const { runs, work, wait } = await start(1, 3, () => 'k')
     work({ orderByKey: true }, () => wait(200))
-    await virtual.until(() => runs.length === 1)
+    await stage.until(() => runs.length === 1)
     const leader = await leaderOf('jobs')
-    for (const { name } of virtual.cluster.nodes)
-      if (name !== leader.name) virtual.network.blockOneWay(leader.name, name)
-    await virtual.pass(900)
+    for (const { name } of stage.nodes) if (name !== leader.name) stage.network.blockOneWay(leader.name, name)
+    await stage.pass(900)
     expect(runs).toHaveLength(1)
     leader.losePower()
-    await virtual.until(() => runs.length === 4)
+    await stage.until(() => runs.length === 4)
     expect(runs.map(({ value }) => value)).toEqual(['0', '0', '1', '2'])
   })
 
@@ -109,8 +106,8 @@ describe('order by key', () => {
       await jobs.send('next', { key: 'k' })
       throw new Error('declined')
     })
-    await expect(virtual.done(aborted)).rejects.toThrow('declined')
-    await virtual.pass(3_000)
+    await expect(stage.done(aborted)).rejects.toThrow('declined')
+    await stage.pass(3_000)
     expect(runs.map(({ value }) => value)).toEqual(['next'])
   })
 
@@ -119,11 +116,11 @@ describe('order by key', () => {
     const workers = Array.from({ length: 10 }, () =>
       work({ orderByKey: true, deadLetter: false }, () => wait(60_000)),
     )
-    await virtual.pass(3_000)
-    const topic = await VirtualTopic.find(virtual, 'jobs')
+    await stage.pass(3_000)
+    const topic = await stage.findTopic('jobs')
     const broker = topic.leaders[0]!.server!.broker!
     const before = broker.counters.topic(topic.id).fetchRequests
-    await virtual.pass(15_000)
+    await stage.pass(15_000)
     expect(broker.counters.topic(topic.id).fetchRequests - before).toBeLessThanOrEqual(30)
     expect([...broker.shares.loadedPartitions()][0]!.status.hold).toMatchObject({
       blockingOffset: 0,
@@ -142,7 +139,7 @@ describe('JOB-21: limits', () => {
     async ({ jobMs, workers, concurrency }) => {
       const { runs, work, wait } = await start(12, 120)
       for (let i = 0; i < workers; i++) work({ globalConcurrency: 1, concurrency }, () => wait(jobMs))
-      await virtual.until(() => runs.length === 16, 3_000 + 16 * (jobMs + 50))
+      await stage.until(() => runs.length === 16, 3_000 + 16 * (jobMs + 50))
       expect(Math.max(...runs.map(({ running }) => running))).toBe(1)
       expect(new Set(runs.map(({ partition }) => partition)).size).toBe(12)
     },
@@ -151,10 +148,10 @@ describe('JOB-21: limits', () => {
   it('long jobs, and the coordinator dies -> its successor keeps the limit, and leaks no permit', async () => {
     const { runs, work, wait } = await start(6, 60)
     work({ globalConcurrency: 4 }, () => wait(50_000))
-    await virtual.until(() => runs.length === 4)
+    await stage.until(() => runs.length === 4)
     const coordinator = await leaderOf('__consumer_offsets')
     coordinator.kill()
-    await virtual.pass(60_000)
+    await stage.pass(60_000)
     expect(Math.max(...runs.map(({ running }) => running))).toBe(4)
     expect([runs.length >= 8, runs.at(-1)!.running]).toEqual([true, 4])
   })
@@ -162,10 +159,10 @@ describe('JOB-21: limits', () => {
   it('a leader has no coordinator for 30 s -> it ends its locks before they are granted again', async () => {
     const { runs, work, wait } = await start(1, 1)
     work({ globalConcurrency: 1, deadLetter: false }, () => wait(100_000))
-    await virtual.until(() => runs.length === 1)
+    await stage.until(() => runs.length === 1)
     const leader = await leaderOf('jobs')
-    for (const node of virtual.cluster.nodes) if (node !== leader) node.losePower()
-    await virtual.pass(31_000)
+    for (const node of stage.nodes) if (node !== leader) node.losePower()
+    await stage.pass(31_000)
     expect([...leader.server!.broker!.shares.loadedPartitions()]).toEqual([])
   })
 
@@ -174,11 +171,11 @@ describe('JOB-21: limits', () => {
     async (max) => {
       const { runs, work } = await start(12, 22 * max)
       for (let i = 0; i < 5; i++) work({ rateLimit: { max, per: '1s' } })
-      await virtual.until(() => runs.length > 0)
-      await virtual.pass(8_000)
+      await stage.until(() => runs.length > 0)
+      await stage.pass(8_000)
       const coordinator = await leaderOf('__consumer_offsets')
       coordinator.kill()
-      await virtual.pass(12_000)
+      await stage.pass(12_000)
       expect(runs.length).toBeGreaterThanOrEqual(18 * max)
       const allowed = max + Math.ceil(max / 4)
       expect(runs.filter(({ atMs }, i) => i >= allowed && atMs - runs[i - allowed]!.atMs < 1_000)).toEqual([])

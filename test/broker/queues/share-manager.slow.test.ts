@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { resetQueue } from '../../../src/formats/protocol/queues/queue-admin.ts'
 import { closeShareSession } from '../../../src/formats/protocol/queues/share-fetch.ts'
 import { parseDeadLetter } from '../../../src/model/queues/dead-letter-format.ts'
-import { lines, VirtualTopic } from '../../scenarios/virtual-topic.ts'
+import { lines } from '../../support/stage.ts'
 import { groupId } from '../groups/wired-group.ts'
 import { type Member, WiredQueue } from './wired-queue.ts'
 
@@ -13,7 +13,7 @@ describe('failures', () => {
     'Q-01: all brokers lose power %i ms after an accept -> if confirmed, it holds',
     async (delayMs) => {
       const queue = await new WiredQueue().start(3)
-      const { virtual } = queue
+      const { stage } = queue
       const member = await queue.member()
       await member.fetch(3)
       let outcome: string | null = 'none'
@@ -21,13 +21,12 @@ describe('failures', () => {
         (code) => (outcome = code),
         () => {},
       )
-      await virtual.pass(delayMs)
-      for (const node of virtual.cluster.nodes) node.losePower()
-      await virtual.pass(100)
-      for (const node of virtual.cluster.nodes) node.start()
-      await virtual.untilAllReady()
+      await stage.pass(delayMs)
+      for (const node of stage.nodes) node.losePower()
+      await stage.pass(100)
+      await stage.start()
       await queue.jobs.untilFull()
-      await virtual.pass(6_000)
+      await stage.pass(6_000)
       const delivered = await (await queue.member()).fetch(3, 5_000)
       if (delayMs === 50) expect(outcome).toBeNull()
       expect(
@@ -45,26 +44,25 @@ describe('failures', () => {
     const queue = await new WiredQueue().start(1)
     const member = await queue.member()
     await member.fetch(1)
-    for (const { disk } of queue.virtual.cluster.nodes)
-      disk.extraDelayMs = (kind) => (kind === 'sync' ? 11_000 : 0)
+    for (const { disk } of queue.stage.nodes) disk.extraDelayMs = (kind) => (kind === 'sync' ? 11_000 : 0)
     member.send('reject', 0).catch(() => {})
-    await queue.virtual.until(() => queue.status?.startOffset === 1, 300_000)
+    await queue.stage.until(() => queue.status?.startOffset === 1, 300_000)
     expect((await queue.letters()).length).toBeLessThanOrEqual(3)
   })
 
   it("a planned leader change -> parked fetches end, and the first accept waits for the old leader's lease", async () => {
     const queue = await new WiredQueue().start(1)
-    const { virtual, leader: old } = queue
+    const { stage, leader: old } = queue
     const first = await queue.member()
     await first.fetch(1)
     const parked = first.park(1, 10_000)
     old.stop()
-    expect(await virtual.done(parked, 1_000)).toBe('NOT_LEADER_OR_FOLLOWER')
-    await virtual.until(() => queue.jobs.leaders.length > 0)
+    expect(await stage.done(parked, 1_000)).toBe('NOT_LEADER_OR_FOLLOWER')
+    await stage.until(() => queue.jobs.leaders.length > 0)
     const member = await queue.member()
-    const startMs = virtual.kernel.nowMs
+    const startMs = stage.nowMs
     expect([await member.fetch(1, 5_000), await member.ack('accept', 0)]).toEqual([[0], null])
-    expect(virtual.kernel.nowMs - startMs).toBeGreaterThan(1_000)
+    expect(stage.nowMs - startMs).toBeGreaterThan(1_000)
   })
 
   it('Q-24: a reset while the leader has the state in memory -> a new member starts from the reset', async () => {
@@ -90,7 +88,7 @@ describe('failures', () => {
       groupId,
       partitions: [{ topicId: queue.jobs.id, partition: 0, startOffset: 0 }],
     })
-    await queue.virtual.pass(10_000)
+    await queue.stage.pass(10_000)
     expect([await member.fetch(1, 1_000), await member.fetch(1)]).toEqual(['NOT_LEADER_OR_FOLLOWER', [0]])
   })
 
@@ -99,7 +97,7 @@ describe('failures', () => {
     const member = await queue.member()
     await member.fetch(1)
     await member.ack('accept', 0)
-    const ends = () => queue.virtual.done(queue.admin.listOffsets({ topic: '__consumer_offsets' }))
+    const ends = () => queue.stage.done(queue.admin.listOffsets({ topic: '__consumer_offsets' }))
     const idle = async () => {
       for (let i = 0; i < 4; i++) expect(await member.fetch(1, 6_000)).toEqual([])
     }
@@ -119,25 +117,25 @@ describe('failures', () => {
       {},
       { 'unclean.leader.election.enable': 'true', 'min.insync.replicas': '1' },
     )
-    const { virtual, jobs } = queue
-    const behind = virtual.cluster.nodes.find((node) => node !== queue.leader)!
-    const others = virtual.cluster.nodes.filter((node) => node !== behind)
-    await virtual.done(
+    const { stage, jobs } = queue
+    const behind = stage.nodes.find((node) => node !== queue.leader)!
+    const others = stage.nodes.filter((node) => node !== behind)
+    await stage.done(
       queue.admin.reassignPartitions([
         { topic: 'jobs', partition: 0, replicas: [queue.leader.id, behind.id] },
       ]),
     )
-    await virtual.until(() => jobs.image.replicas.length === 2)
+    await stage.until(() => jobs.image.replicas.length === 2)
     behind.kill()
-    await virtual.pass(5_000)
+    await stage.pass(5_000)
     await jobs.send(lines('lost', 2))
     const first = await queue.member()
     expect([await first.fetch(9, 5_000), await first.ack('accept', 0, 3)]).toEqual([[0, 1, 2, 3], null])
     others.find((node) => node === queue.leader)!.kill()
     behind.start()
-    await virtual.until(() => jobs.leaders[0] === behind)
+    await stage.until(() => jobs.leaders[0] === behind)
     await jobs.send(lines('new', 3))
-    await virtual.pass(5_000)
+    await stage.pass(5_000)
     expect(await (await queue.member()).fetch(9, 5_000)).toEqual([2, 3, 4])
   })
 })
@@ -154,10 +152,10 @@ describe('parked fetches', () => {
         if (served.push(member.memberId) < 50) await again()
       }
       again().catch(() => {})
-      await queue.virtual.pass(10)
+      await queue.stage.pass(10)
     }
     await queue.jobs.send(lines('job', 50))
-    await queue.virtual.until(() => served.length === 50, 100)
+    await queue.stage.until(() => served.length === 50, 100)
     expect(served).toEqual(members.map(({ memberId }) => memberId))
   })
 
@@ -175,9 +173,9 @@ describe('parked fetches', () => {
     const [holder, waiting] = [await queue.member(), await queue.member()]
     await holder.fetch(1)
     const parked = waiting.park(1, 15_000)
-    await queue.virtual.pass(100)
+    await queue.stage.pass(100)
     free(holder)
-    expect(await queue.virtual.done(parked, withinMs)).toEqual([0])
+    expect(await queue.stage.done(parked, withinMs)).toEqual([0])
   })
 
   it('one record and three watching fetches -> one hears of it, and the next only if it is not taken', async () => {
@@ -188,11 +186,11 @@ describe('parked fetches', () => {
         (hasMore) => woken.push(hasMore),
         () => {},
       )
-    await queue.virtual.pass(100)
+    await queue.stage.pass(100)
     await queue.jobs.send(['job'])
-    await queue.virtual.pass(10)
+    await queue.stage.pass(10)
     expect(woken).toEqual([true])
-    await queue.virtual.until(() => woken.length === 2, 50)
+    await queue.stage.until(() => woken.length === 2, 50)
   })
 
   it('Q-17: a watching fetch, and behind it a fetch for one record -> the watching member has its turn first', async () => {
@@ -200,19 +198,19 @@ describe('parked fetches', () => {
     const [first, second] = [await queue.member(), await queue.member()]
     await first.fetch(1)
     const taken = first.park(0, 5_000).then(() => first.park(1, 0))
-    await queue.virtual.pass(50)
+    await queue.stage.pass(50)
     const next = second.park(1, 5_000)
-    await queue.virtual.pass(50)
+    await queue.stage.pass(50)
     await queue.jobs.send(['job'])
-    expect(await queue.virtual.done(taken)).toEqual([1])
+    expect(await queue.stage.done(taken)).toEqual([1])
     await queue.jobs.send(['job'])
-    expect(await queue.virtual.done(next)).toEqual([2])
+    expect(await queue.stage.done(next)).toEqual([2])
   })
 
   it('two fetches without a wait need the lease, and there is one record -> both return with the write', async () => {
     const queue = await new WiredQueue().start(1)
     const members = [await queue.member(), await queue.member()]
-    const results = await queue.virtual.done(Promise.all(members.map((member) => member.park(1, 0))), 100)
+    const results = await queue.stage.done(Promise.all(members.map((member) => member.park(1, 0))), 100)
     expect(results.flat()).toEqual([0])
   })
 
@@ -243,7 +241,7 @@ describe('parked fetches', () => {
         return true
       }
     }
-    await queue.virtual.until(isUnreadable)
+    await queue.stage.until(isUnreadable)
     expect(log.logStartOffset).toBe(0)
     const partitions = [{ topicId: queue.jobs.id, partition: 0 }]
     const session = queue.shares.find({ groupId, memberId: member.memberId })!
@@ -258,9 +256,9 @@ describe('parked fetches', () => {
       },
       null,
     )
-    await queue.virtual.done(deleted)
+    await queue.stage.done(deleted)
     await queue.jobs.send(['next'])
-    const { partitions: results } = await queue.virtual.done(fetched)
+    const { partitions: results } = await queue.stage.done(fetched)
     expect(results).toMatchObject([{ error: null, acquired: [{ firstOffset: 4, lastOffset: 4 }] }])
   })
 
@@ -271,7 +269,7 @@ describe('parked fetches', () => {
       expect(await member.fetch(1, 1_000)).toEqual([0])
       member.wire.connection.abort()
     }
-    await queue.virtual.pass(3_000)
+    await queue.stage.pass(3_000)
     const { sessionCount, memory, readMemory } = queue.shares
     const responseBytes = queue.leader.server!.broker!.responseBudget.usedBytes
     expect([sessionCount, memory.usedBytes, readMemory.usedBytes, responseBytes]).toEqual([0, 0, 0, 0])
@@ -281,23 +279,23 @@ describe('parked fetches', () => {
 describe('dead letters', () => {
   it('Q-21: the topic is missing, and the leader dies with the last member -> the record waits with its reason, and the letter follows', async () => {
     const queue = await new WiredQueue().start(2)
-    const { virtual } = queue
-    await virtual.done(queue.admin.deleteTopic('dlq.jobs'))
+    const { stage } = queue
+    await stage.done(queue.admin.deleteTopic('dlq.jobs'))
     const member = await queue.member()
     await member.fetch(1)
     expect(await member.ack('reject', 0, 0, 'Error: bad')).toBeNull()
-    await virtual.pass(60_000)
+    await stage.pass(60_000)
     expect(queue.status).toMatchObject({
       archivingCount: 1,
       deadLetterError: expect.stringContaining('dlq.jobs does not exist'),
     })
     const old = queue.leader
     old.kill()
-    await virtual.pass(2_000)
+    await stage.pass(2_000)
     old.start()
-    await virtual.pass(15_000)
-    await VirtualTopic.create(virtual, { name: 'dlq.jobs' })
-    await virtual.until(() => queue.status?.archivingCount === 0)
+    await stage.pass(15_000)
+    await stage.createTopic({ name: 'dlq.jobs' })
+    await stage.until(() => queue.status?.archivingCount === 0)
     expect((await queue.letters()).map(parseDeadLetter)).toMatchObject([
       { offset: 0, error: { message: 'bad' } },
     ])
@@ -306,15 +304,15 @@ describe('dead letters', () => {
 
   it('Q-22: a record that expands beyond the limit of the topic, and a deleted one -> letters that say what they lack', async () => {
     const queue = await new WiredQueue().start(1)
-    const { virtual } = queue
-    const producer = virtual.cluster.client().client.producer({ compression: 'gzip' })
-    await virtual.done(queue.admin.alterConfigs({ topic: 'dlq.jobs', set: { 'max.message.bytes': '10000' } }))
-    await virtual.done(producer.send({ topic: 'jobs', key: 'big', value: new Uint8Array(900_000) }))
+    const { stage } = queue
+    const producer = stage.newClient().producer({ compression: 'gzip' })
+    await stage.done(queue.admin.alterConfigs({ topic: 'dlq.jobs', set: { 'max.message.bytes': '10000' } }))
+    await stage.done(producer.send({ topic: 'jobs', key: 'big', value: new Uint8Array(900_000) }))
     const member = await queue.member()
     expect(await member.fetch(2)).toEqual([0, 1])
-    await virtual.done(queue.admin.deleteRecords({ topic: 'jobs', partition: 0, before: 1 }))
+    await stage.done(queue.admin.deleteRecords({ topic: 'jobs', partition: 0, before: 1 }))
     await member.ack('reject', 0, 1)
-    await virtual.until(() => queue.status?.startOffset === 2)
+    await stage.until(() => queue.status?.startOffset === 2)
     expect(
       (await queue.letters()).map((letter) => [
         textOf(letter.key),

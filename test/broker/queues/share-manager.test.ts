@@ -8,39 +8,39 @@ const textOf = (bytes: Uint8Array | null) => bytes && new TextDecoder().decode(b
 describe('failures', () => {
   it("Q-01: the write of the queue's state is held back -> an accept is confirmed only after that write", async () => {
     const queue = await new WiredQueue().start(1)
-    const { virtual, leader } = queue
+    const { stage, leader } = queue
     const member = await queue.member()
     expect(await member.fetch(1)).toEqual([0])
-    const others = virtual.cluster.nodes.filter((node) => node !== leader)
+    const others = stage.nodes.filter((node) => node !== leader)
     for (const node of others) node.pause()
     const responses: (string | null)[] = []
     const accepted = member.send('accept', 0).then((error) => responses.push(error))
-    await virtual.pass(300)
+    await stage.pass(300)
     expect(responses).toEqual([])
     for (const node of others) node.resume()
-    await virtual.done(accepted)
+    await stage.done(accepted)
     expect(responses).toEqual([null])
   })
 
   it('Q-02: a leader is cut off with its members -> it neither confirms an accept nor delivers what its successor has finished', async () => {
     const queue = await new WiredQueue().start(2)
-    const { virtual, jobs, leader: old } = queue
+    const { stage, jobs, leader: old } = queue
     const zombie = await queue.member()
     expect(await zombie.fetch(1)).toEqual([0])
-    const others = virtual.cluster.nodes.filter((node) => node !== old)
+    const others = stage.nodes.filter((node) => node !== old)
     for (const { name } of others) {
-      virtual.network.blockOneWay(old.name, name)
-      virtual.network.blockOneWay(name, old.name)
+      stage.network.blockOneWay(old.name, name)
+      stage.network.blockOneWay(name, old.name)
     }
-    await virtual.until(() => jobs.leaders[0] !== old)
+    await stage.until(() => jobs.leaders[0] !== old)
     const member = await queue.member()
-    await virtual.pass(1_000)
+    await stage.pass(1_000)
     expect(await member.fetch(2, 10_000)).toEqual([0, 1])
     expect(await member.ack('accept', 1)).toBeNull()
     const accepted = zombie.send('accept', 0)
     expect(await zombie.fetch(1)).not.toEqual([1])
-    virtual.network.heal()
-    expect(await virtual.done(accepted)).toBe('NOT_LEADER_OR_FOLLOWER')
+    stage.network.heal()
+    expect(await stage.done(accepted)).toBe('NOT_LEADER_OR_FOLLOWER')
     expect(await member.ack('release', 0)).toBeNull()
     expect(await member.fetch(2)).toEqual([0])
   })
@@ -49,9 +49,9 @@ describe('failures', () => {
 describe('dead letters', () => {
   it("a reject, and a release at the limit -> letters with the record, the worker's reason and Kafka's headers", async () => {
     const queue = await new WiredQueue().start(0)
-    const producer = queue.virtual.cluster.client().client.producer({ compression: 'gzip' })
+    const producer = queue.stage.newClient().producer({ compression: 'gzip' })
     const headers = [{ key: 'trace', value: 't' }]
-    await queue.virtual.done(
+    await queue.stage.done(
       Promise.all(
         ['a', 'b'].map((key) => producer.send({ topic: 'jobs', key, value: key.repeat(500), headers })),
       ),
@@ -62,7 +62,7 @@ describe('dead letters', () => {
     await member.ack('release', 1)
     await member.fetch(2)
     await member.ack('release', 1, 1, 'Error: again')
-    await queue.virtual.until(() => queue.status?.startOffset === 2)
+    await queue.stage.until(() => queue.status?.startOffset === 2)
     const letters = await queue.letters()
     expect(letters.map(({ key, value }) => [textOf(key), value?.length])).toEqual([
       ['a', 500],

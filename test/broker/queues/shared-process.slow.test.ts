@@ -1,6 +1,6 @@
 // Variations of the tests in the quick file.
 import { describe, it } from 'vitest'
-import { checkCrashingJob } from './shared-process-stage.ts'
+import { checkCrashingJob } from './shared-process.ts'
 
 describe("workers in the broker's process", () => {
   it.each([{}, { orderByKey: true }, { globalConcurrency: 1 }])(

@@ -1,6 +1,6 @@
 // A broker and its workers in one process, as with startBroker: they crash and pause together.
 import { describe, expect, it } from 'vitest'
-import { checkCrashingJob, start } from './shared-process-stage.ts'
+import { checkCrashingJob, start } from './shared-process.ts'
 
 describe("workers in the broker's process", () => {
   it.each([{ concurrency: 4 }])(
@@ -9,22 +9,22 @@ describe("workers in the broker's process", () => {
   )
 
   it('the broker stops gracefully during the only attempt of a worker elsewhere -> the attempt does not count', async () => {
-    const { virtual, node, runs, work, untilRun, letters } = await start(['endless'])
+    const { stage, node, runs, work, untilRun, letters } = await start(['endless'])
     work({ retry: { attempts: 1 }, concurrency: 2 })
     await untilRun('endless 1')
     node.stop()
-    await virtual.until(() => node.currentIncarnation === null)
+    await stage.until(() => node.currentIncarnation === null)
     node.start()
     expect(await letters()).toEqual([])
     expect(runs).toEqual(['endless 1', 'endless 1'])
   })
 
   it('storing a delivery takes longer than the lock -> the job still gets its only attempt', async () => {
-    const { virtual, node, jobs, runs, work, untilRun, letters } = await start(['first'])
+    const { stage, node, jobs, runs, work, untilRun, letters } = await start(['first'])
     work({ retry: { attempts: 1 }, lockDuration: '1s' })
     await untilRun('first 1')
     node.disk.extraDelayMs = () => 800
-    await virtual.done(jobs.send('slow'))
+    await stage.done(jobs.send('slow'))
     await untilRun('slow 1')
     node.disk.extraDelayMs = () => 0
     expect(await letters()).toEqual([])
@@ -32,16 +32,16 @@ describe("workers in the broker's process", () => {
   })
 
   it('the process pauses beyond the session of the broker, but within the lock -> the job keeps its lock', async () => {
-    const { virtual, node, runs, work, untilRun } = await start(['endless'])
+    const { stage, node, runs, work, untilRun } = await start(['endless'])
     const application = work({ concurrency: 2 })
     await untilRun('endless 1')
     for (let i = 0; i < 10; i++) {
       for (const part of [node, application]) part.pause()
-      await virtual.pass(5_000)
+      await stage.pass(5_000)
       for (const part of [node, application]) part.resume()
-      await virtual.pass(1_030)
+      await stage.pass(1_030)
     }
-    expect(virtual.events).not.toContain('broker-fenced')
+    expect(stage.events).not.toContain('broker-fenced')
     expect(runs).toEqual(['endless 1'])
   })
 })

@@ -1,6 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
 import { type QueueWorkerOptions, text } from '../../../src/index.ts'
-import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
 import { WiredQueue } from './wired-queue.ts'
 
 /** A member holds the offsets 1 to 3, and has just had offset 0 confirmed. A delayed write is at least 60 ms away. */
@@ -9,26 +8,26 @@ async function busyQueue() {
   const member = await queue.member()
   member.mayWait = true
   await member.fetch(4)
-  await queue.virtual.pass(301 - (queue.leader.currentIncarnation!.clock.wallMs() % 100))
-  expect(await queue.virtual.done(member.send('accept', 0), 40)).toBeNull()
+  await queue.stage.pass(301 - (queue.leader.currentIncarnation!.clock.wallMs() % 100))
+  expect(await queue.stage.done(member.send('accept', 0), 40)).toBeNull()
   const { counts } = queue.shares
   const { stateWrites } = counts
-  return { queue, member, virtual: queue.virtual, writeCount: () => counts.stateWrites - stateWrites }
+  return { queue, member, stage: queue.stage, writeCount: () => counts.stateWrites - stateWrites }
 }
 
 describe('accepts that may wait', () => {
   it('Q-01: several in a row -> confirmed only by the one write that they share', async () => {
-    const { member, virtual, writeCount } = await busyQueue()
+    const { member, stage, writeCount } = await busyQueue()
     const outcomes: unknown[] = []
     for (const offset of [1, 2, 3]) {
       member
         .send('accept', offset)
         .then((code) => outcomes.push(code))
         .catch(expect.unreachable)
-      await virtual.pass(15)
+      await stage.pass(15)
     }
     expect([outcomes, writeCount()]).toEqual([[], 0])
-    await virtual.pass(100)
+    await stage.pass(100)
     expect([outcomes, writeCount()]).toEqual([[null, null, null], 1])
   })
 
@@ -36,16 +35,16 @@ describe('accepts that may wait', () => {
     ['release', true],
     ['accept', false],
   ] as const)('followed by %s with mayWait %s -> both are written at once', async (type, mayWait) => {
-    const { member, virtual } = await busyQueue()
+    const { member, stage } = await busyQueue()
     const delayed = member.send('accept', 1)
     member.mayWait = mayWait
-    expect(await virtual.done(Promise.all([delayed, member.send(type, 2)]), 40)).toEqual([null, null])
+    expect(await stage.done(Promise.all([delayed, member.send(type, 2)]), 40)).toEqual([null, null])
   })
 
   it('the session ends before the write -> the record is not delivered again', async () => {
-    const { queue, member, virtual, writeCount } = await busyQueue()
+    const { queue, member, stage, writeCount } = await busyQueue()
     member.send('accept', 2).catch(() => {})
-    await virtual.pass(10)
+    await stage.pass(10)
     expect(writeCount()).toBe(0)
     queue.shares.find({ groupId: 'billing', memberId: member.memberId })!.close('release')
     expect(await (await queue.member()).fetch(4)).toEqual([1, 3])
@@ -54,20 +53,20 @@ describe('accepts that may wait', () => {
   it.each(['shuts down', 'is replaced'])(
     'the leader %s before the write -> it is still stored and confirmed',
     async (event) => {
-      const { queue, member, virtual, writeCount } = await busyQueue()
+      const { queue, member, stage, writeCount } = await busyQueue()
       const { leader: old, jobs } = queue
       const accepted = member.send('accept', 2)
-      await virtual.pass(5)
+      await stage.pass(5)
       expect(writeCount()).toBe(0)
       const replica = jobs.image.isr.find((id) => id !== old.id)!
       if (event === 'shuts down') old.stop()
       else
-        await virtual.done(
+        await stage.done(
           queue.admin.electLeaders({ topic: 'jobs', election: { kind: 'replica', replica } }),
           50,
         )
-      expect(await virtual.done(accepted)).toBeNull()
-      await virtual.until(() => jobs.leaders.some((node) => node !== old))
+      expect(await stage.done(accepted)).toBeNull()
+      await stage.until(() => jobs.leaders.some((node) => node !== old))
       expect(await (await queue.member()).fetch(4, 5_000)).toEqual([1, 3])
     },
   )
@@ -78,40 +77,40 @@ describe('a worker with a job every 10 ms', () => {
 
   /** The jobs go to three of six partitions. */
   async function trickle(options: QueueWorkerOptions, jobCount = JOB_COUNT) {
-    const { virtual, group } = new WiredQueue()
+    const { stage, group } = new WiredQueue()
     await group.start()
-    await VirtualTopic.create(virtual, { name: 'jobs', partitions: 6 })
-    const topic = virtual.cluster.client().client.topic('jobs', { value: text() })
+    await stage.createTopic({ name: 'jobs', partitions: 6 })
+    const topic = stage.newClient().topic('jobs', { value: text() })
     const deliveredCount = (): number =>
-      virtual.cluster.nodes.reduce((sum, node) => sum + node.server!.broker!.shares.counts.delivered, 0)
+      stage.nodes.reduce((sum, node) => sum + node.server!.broker!.shares.counts.delivered, 0)
     const worker = topic.work('billing', () => {}, { concurrency: 10, deadLetter: false, ...options })
-    await virtual.done(worker.ready())
+    await stage.done(worker.ready())
     const appends = vi.spyOn(group.store.replicaOn(group.coordinator)!.leader!, 'appendValidated')
     for (let i = 0; i < jobCount; i++) {
       topic.send('job', { partition: i % 3 }).catch(expect.unreachable)
-      await virtual.pass(10)
+      await stage.pass(10)
     }
-    await virtual.pass(150)
+    await stage.pass(150)
     expect([deliveredCount(), worker.health().unconfirmedRecords]).toEqual([jobCount, 0])
-    return { virtual, group, worker, topic, deliveredCount, appendCount: appends.mock.calls.length }
+    return { stage, group, worker, topic, deliveredCount, appendCount: appends.mock.calls.length }
   }
 
   it('by default -> all leaders share one append in 100 ms, and the first job of another partition needs none for its lease', async () => {
-    const { virtual, topic, deliveredCount, appendCount } = await trickle({})
+    const { stage, topic, deliveredCount, appendCount } = await trickle({})
     expect(appendCount).toBeLessThanOrEqual(20)
     const stored = topic.send('job', { partition: 5 }).then(() => deliveredCount())
-    expect(await virtual.done(stored)).toBe(JOB_COUNT + 1)
+    expect(await stage.done(stored)).toBe(JOB_COUNT + 1)
   })
 
   it('close -> does not wait out the delay', async () => {
-    const { virtual, group, worker, topic } = await trickle({}, 3)
-    await virtual.pass(301 - (group.coordinator.currentIncarnation!.clock.wallMs() % 100))
+    const { stage, group, worker, topic } = await trickle({}, 3)
+    await stage.pass(301 - (group.coordinator.currentIncarnation!.clock.wallMs() % 100))
     for (let i = 0; i < 2; i++) {
       topic.send('job', { partition: 0 }).catch(expect.unreachable)
-      await virtual.pass(20)
+      await stage.pass(20)
     }
     expect(worker.health().unconfirmedRecords).toBe(1)
-    await virtual.done(worker.close(), 40)
+    await stage.done(worker.close(), 40)
   })
 
   it('with onAcknowledged -> no accept waits for another', async () => {

@@ -7,7 +7,7 @@ import type { QueueOptions } from '../../../src/model/queues/queue-policy.ts'
 import type { AcknowledgeType } from '../../../src/model/queues/share-state.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { offsetsOf } from '../../core/queues/partitions.ts'
-import { lines, VirtualTopic } from '../../scenarios/virtual-topic.ts'
+import { lines, type VirtualTopic } from '../../support/stage.ts'
 import { groupId, Wire, WiredGroup } from '../groups/wired-group.ts'
 
 const OPTIONS = {
@@ -29,7 +29,7 @@ export class Member {
   constructor(queue: WiredQueue, memberId: string) {
     this.#queue = queue
     this.memberId = memberId
-    this.wire = new Wire(queue.virtual)
+    this.wire = new Wire(queue.stage)
   }
 
   /** Time stands still. Resolves to the offsets, to the code of an error, or for a watching fetch to `hasMore`. */
@@ -54,7 +54,7 @@ export class Member {
   }
 
   fetch(maxRecords: number, maxWaitMs = 0) {
-    return this.#queue.virtual.done(this.park(maxRecords, maxWaitMs))
+    return this.#queue.stage.done(this.park(maxRecords, maxWaitMs))
   }
 
   /** Time stands still. Acknowledges records of the last fetch, and resolves to the code of the error. */
@@ -84,13 +84,13 @@ export class Member {
   }
 
   ack(...args: Parameters<Member['send']>) {
-    return this.#queue.virtual.done(this.send(...args))
+    return this.#queue.stage.done(this.send(...args))
   }
 }
 
 export class WiredQueue {
   readonly group = new WiredGroup()
-  readonly virtual = this.group.virtual
+  readonly stage = this.group.stage
   readonly admin = this.group.admin
   jobs!: VirtualTopic
   #memberCount = 0
@@ -101,10 +101,10 @@ export class WiredQueue {
     options: Partial<QueueOptions> = {},
     configs: Record<string, string> = {},
   ): Promise<this> {
-    const { virtual, group } = this
+    const { stage, group } = this
     await group.start()
-    this.jobs = await VirtualTopic.create(virtual, { name: 'jobs', configs })
-    await VirtualTopic.create(virtual, { name: 'dlq.jobs' })
+    this.jobs = await stage.createTopic({ name: 'jobs', configs })
+    await stage.createTopic({ name: 'dlq.jobs' })
     await this.jobs.send(lines('job', records))
     await this.subscribe(options)
     return this
@@ -142,11 +142,9 @@ export class WiredQueue {
   }
 
   async letters(): Promise<readonly ConsumerRecord[]> {
-    const { client } = this.virtual.cluster.client()
+    const client = this.stage.newClient()
     return (
-      await this.virtual.done(
-        client.read({ topic: 'dlq.jobs', partition: 0, from: 'beginning', limit: 1_000 }),
-      )
+      await this.stage.done(client.read({ topic: 'dlq.jobs', partition: 0, from: 'beginning', limit: 1_000 }))
     ).records
   }
 }

@@ -1,12 +1,14 @@
 // When a leader responds to acks=1, while the test holds back its fsync.
+
 import { describe, expect, it } from 'vitest'
 import type { TopicLimits } from '../../../src/broker/partition/role-context.ts'
 import { ProduceHandler } from '../../../src/broker/requests/produce-handler.ts'
 import type { LogObserver } from '../../../src/io/storage/partition-log/log-context.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import { UNRESTRICTED } from '../../../src/security/acl/permissions.ts'
-import { GatedDisk, settled } from '../../io/storage/append/gated-disk.ts'
+import { GatedDisk } from '../../io/storage/append/gated-disk.ts'
 import { batchOf, TOPIC_ID } from '../../io/storage/fixtures.ts'
+import { nextTurn } from '../../support/promises.ts'
 import { hostedPartition } from '../hosted-partition.ts'
 import { NO_TRANSACTIONS } from '../no-transactions.ts'
 
@@ -41,14 +43,14 @@ async function produceTwo(isr: readonly NodeId[], limits: Partial<TopicLimits>) 
   }
   // The first append of a leader epoch makes the epoch durable before its records are written.
   while (partition.log.logEndOffset < 7) {
-    await settled()
+    await nextTurn()
     if (partition.log.logEndOffset === 5) await gated.release(SYNC)
   }
-  await settled()
+  await nextTurn()
   const fsync = async (): Promise<void> => {
     gated.open()
     await partition.log.flush()
-    await settled()
+    await nextTurn()
   }
   return { ...hosted, acknowledged, fsync }
 }
@@ -82,14 +84,14 @@ describe('acks=1', () => {
   it('flush.messages is raised during the wait -> acknowledged and readable at once', async () => {
     const { acknowledged, update } = await produceTwo([1], ALONE)
     await update({}, { ...ALONE, flushMessages: 100 })
-    await settled()
+    await nextTurn()
     expect(acknowledged).toEqual([7, 7])
   })
 
   it('the leadership ends during the wait -> acknowledged as written, so that no duplicate is sent', async () => {
     const { acknowledged, update, fsync } = await produceTwo([1], ALONE)
     const updated = update({ leader: 2, leaderEpoch: 4 })
-    await settled()
+    await nextTurn()
     expect(acknowledged).toEqual([5, 5])
     await Promise.all([fsync(), updated])
   })

@@ -1,4 +1,5 @@
 // Produce requests at one partition whose topic sets compression.type, with threads that the test ends by hand.
+
 import { describe, expect, it, vi } from 'vitest'
 import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
 import { concatBytes } from '../../../src/base/bytes.ts'
@@ -15,9 +16,9 @@ import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { COMPRESSED_BATCHES_MAX, RECOMPRESSION_GROWTH_MAX_BYTES } from '../../../src/model/limits.ts'
 import { UNRESTRICTED } from '../../../src/security/acl/permissions.ts'
 import { batchOf as batchOfRecords, record } from '../../formats/record/batches.ts'
-import { settled } from '../../io/storage/append/gated-disk.ts'
 import { type BatchSpec, batchOf, TOPIC_ID } from '../../io/storage/fixtures.ts'
 import { batchesOf } from '../../io/storage/upkeep/compaction-fixtures.ts'
+import { nextTurn } from '../../support/promises.ts'
 import { hostedPartition } from '../hosted-partition.ts'
 import { NO_TRANSACTIONS } from '../no-transactions.ts'
 
@@ -95,7 +96,7 @@ describe('a topic with a compression.type', () => {
     const offsets = [send(large()), send(small())]
     configure({ compressionType: 'producer' })
     offsets.push(send(small()))
-    await settled()
+    await nextTurn()
     expect(await codecs()).toEqual([])
     threads[0]!.resolve()
     expect(await Promise.all(offsets)).toEqual([5, 6, 7])

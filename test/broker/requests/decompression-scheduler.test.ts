@@ -5,7 +5,7 @@ import { DecompressionScheduler } from '../../../src/broker/requests/batch-compr
 import { DECOMPRESSION_QUEUE_MAX, DECOMPRESSION_QUEUE_MAX_BYTES } from '../../../src/model/limits.ts'
 import { sampleBatch } from '../../formats/compression/samples.ts'
 import { batchOf, errorOf, record } from '../../formats/record/batches.ts'
-import { settled } from '../../io/storage/append/gated-disk.ts'
+import { nextTurn } from '../../support/promises.ts'
 
 const PLAIN = batchOf([record('plain')])
 const COMPRESSED = sampleBatch('lz4')
@@ -111,7 +111,7 @@ describe('appends that go on in a thread', () => {
     for (const name of ['a1*', 'b1*', 'c1*', 'a2*']) {
       started.push('|')
       threads.get(name)!.resolve()
-      await settled()
+      await nextTurn()
     }
     expect(started.join(' ')).toBe('a1* b1* d1 | c1* | a2* b2 | c2 |')
     expect(scheduler.isExempt('a', PLAIN)).toBe(true)

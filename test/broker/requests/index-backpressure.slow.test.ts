@@ -1,30 +1,27 @@
 // KEY-11: producers that outrun a key index. Slow renames delay the files of the index, but not the log.
-import { describe, expect, it, onTestFinished, vi } from 'vitest'
+
+import { describe, expect, it, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { IndexBackpressure } from '../../../src/broker/requests/produce-handler.ts'
 import { text } from '../../../src/index.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
-import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
-import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
+import { startStage } from '../../support/stage.ts'
 import { testContext } from '../test-context.ts'
 
 const RECORDS = 3_000
 
 async function startLoad(renameMs: number) {
   const settings = { 'key.index.max.bytes': 16 * 1024 }
-  const virtual = new VirtualCluster({ seed: 1, nodes: 3, voters: 3, settings })
-  onTestFinished(() => expect(virtual.failures).toEqual([]))
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  const { client } = virtual.cluster.client()
+  const stage = await startStage({ seed: 1, nodes: 3, voters: 3, settings })
+  const client = stage.newClient()
   const keys = client.topic('keys', { value: text() })
   const plain = client.topic('plain', { value: text() })
-  await virtual.done(keys.create({ partitions: 1, keyIndex: true }))
-  await virtual.done(plain.create({ partitions: 3 }))
-  await virtual.done(keys.append('first', ['']))
+  await stage.done(keys.create({ partitions: 1, keyIndex: true }))
+  await stage.done(plain.create({ partitions: 3 }))
+  await stage.done(keys.append('first', ['']))
   const sendPlain = () => plain.sendAll([0, 1, 2].map((partition) => ({ partition, value: '' })))
-  await virtual.done(sendPlain())
-  const log = await VirtualTopic.find(virtual, 'keys')
+  await stage.done(sendPlain())
+  const log = await stage.findTopic('keys')
   const leader = log.leaders[0]!
   const replica = log.replicaOn(leader)!
   leader.disk.extraDelayMs = (kind) => (kind === 'rename' ? renameMs : 0)
@@ -32,23 +29,23 @@ async function startLoad(renameMs: number) {
   const loading = keys
     .sendAll(Array.from({ length: RECORDS }, (_, i) => ({ key: `k${i}`, value: '' })))
     .then(() => Object.assign(load, { isAcknowledged: true }))
-  await virtual.until(() => replica.highWatermark > RECORDS)
-  return { virtual, keys, sendPlain, index: replica.keyIndex!, load, loading }
+  await stage.until(() => replica.highWatermark > RECORDS)
+  return { stage, keys, sendPlain, index: replica.keyIndex!, load, loading }
 }
 
 describe('a bulk load outruns the index', () => {
   it('its records are committed, and another topic is served -> its response waits for the index', async () => {
-    const { virtual, keys, sendPlain, index, load, loading } = await startLoad(100)
-    await virtual.done(sendPlain())
+    const { stage, keys, sendPlain, index, load, loading } = await startLoad(100)
+    await stage.done(sendPlain())
     expect([load.isAcknowledged, index.lag > 1_000]).toEqual([false, true])
-    await virtual.done(loading)
+    await stage.done(loading)
     expect(index.lag).toBeLessThanOrEqual(1_000)
-    expect(await virtual.done(keys.get(`k${RECORDS - 1}`))).toMatchObject({ offset: RECORDS })
+    expect(await stage.done(keys.get(`k${RECORDS - 1}`))).toMatchObject({ offset: RECORDS })
   })
 
   it('the index hangs -> the response comes all the same', async () => {
-    const { virtual, index, loading } = await startLoad(60_000)
-    await virtual.done(loading, 6_000)
+    const { stage, index, loading } = await startLoad(60_000)
+    await stage.done(loading, 6_000)
     expect(index.lag).toBeGreaterThan(2_000)
   })
 })

@@ -1,4 +1,5 @@
 // Batches of clients at one partition, of a leader epoch that the broker has or has not heard of.
+
 import { describe, expect, it, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { ProduceHandler } from '../../../src/broker/requests/produce-handler.ts'
@@ -7,8 +8,8 @@ import { VltavaError } from '../../../src/model/errors.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import { UNRESTRICTED } from '../../../src/security/acl/permissions.ts'
 import { BAD_BATCHES, sampleBatch } from '../../formats/compression/samples.ts'
-import { settled } from '../../io/storage/append/gated-disk.ts'
 import { type BatchSpec, batchOf, TOPIC_ID, textsOf } from '../../io/storage/fixtures.ts'
+import { nextTurn } from '../../support/promises.ts'
 import { hostedPartition } from '../hosted-partition.ts'
 import { NO_TRANSACTIONS } from '../no-transactions.ts'
 
@@ -74,9 +75,9 @@ describe('a batch of a leader epoch that the broker has not heard of', () => {
     const answer = send('a', 4, 1_000)
     clock.advance(400)
     await update({ leader: 1, leaderEpoch: 4 })
-    await settled()
+    await nextTurn()
     clock.advance(599)
-    await settled()
+    await nextTurn()
     expect(clock.pendingTimers).toBe(1)
     clock.advance(1)
     expect(codeOf(await answer)).toBe('REQUEST_TIMED_OUT')
@@ -153,7 +154,7 @@ describe('a request with several partitions', () => {
       })
       // The records may be readable before their write returns.
       partition.written(6)
-      await settled()
+      await nextTurn()
       write.reject(new VltavaError('DISK_FULL'))
       expect(outcomes(await response)).toEqual(['DISK_FULL', 'DISK_FULL'])
       expect([clock.pendingTimers, partition.leader!.pendingAcks.size]).toEqual([0, 0])
@@ -190,7 +191,7 @@ describe('a duplicate', () => {
     const { send, update, clock, partition } = await serving(1, { isr: [1, 2], acks: -1 })
     const batch = { text: 'a', producer: [7, 0, 0] } as const
     const answers = [send(batch, 3, 100), send(batch, 3, 100)]
-    await settled()
+    await nextTurn()
     clock.advance(100)
     expect((await Promise.all(answers)).map(codeOf)).toEqual(['REQUEST_TIMED_OUT', 'REQUEST_TIMED_OUT'])
     await update({ leader: 1, leaderEpoch: 4 })
@@ -218,7 +219,7 @@ describe('compressed batches', () => {
       const answers = [send(make(), 3), send(sampleBatch('zstd'), 3), send('plain', 3)]
       slow.mockRestore()
       expect(codeOf(await answers[0]!)).toBe(code)
-      await settled()
+      await nextTurn()
       expect(partition.log.logEndOffset).toBe(5)
       clock.runPending()
       expect((await answers[1]!).partitions).toMatchObject([{ error: null, baseOffset: 5 }])

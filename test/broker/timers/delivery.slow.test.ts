@@ -5,16 +5,17 @@ import { TIMERS_TOPIC } from '../../../src/model/topic-name.ts'
 import { TIMER_METRICS } from '../../../src/server/metrics/feature-metrics.ts'
 import { cancel, cpu, type TimerInput, timerBatch } from '../../core/timers/timer-batches.ts'
 import { NO_SCRAPE } from '../../server/metrics/no-scrape.ts'
-import { servicesOf, TimerStage } from './timer-stage.ts'
+import { servicesOf } from '../../support/stage.ts'
+import { WiredTimers } from './wired-timers.ts'
 
 const ALL = { partition: 0, topic: null, id: null, after: null, limit: 1_000 }
 
 describe('a timer', () => {
   it('is published when it is due, with its key, headers and the time of publication', async () => {
-    const stage = await new TimerStage().start()
-    await stage.createTopic('wide', { partitions: 5 })
-    const dueMs = stage.nowMs + 10_000
-    await stage.send(
+    const wired = await new WiredTimers().start()
+    await wired.createTopic('wide', { partitions: 5 })
+    const dueMs = wired.nowMs + 10_000
+    await wired.send(
       {
         id: 'a',
         topic: 'wide',
@@ -34,10 +35,10 @@ describe('a timer', () => {
         tombstone: 'true',
       },
     )
-    await stage.virtual.pass(dueMs - stage.nowMs - 1)
-    expect(await stage.records('wide')).toEqual([])
-    await stage.virtual.pass(100)
-    const records = await stage.records('wide')
+    await wired.stage.pass(dueMs - wired.nowMs - 1)
+    expect(await wired.records('wide')).toEqual([])
+    await wired.stage.pass(100)
+    const records = await wired.records('wide')
     const due = { 'vltava-timer-due': String(dueMs) }
     expect(records).toMatchObject([
       {
@@ -56,114 +57,114 @@ describe('a timer', () => {
       },
     ])
     for (const { timestampMs } of records) expect(timestampMs).toBeGreaterThanOrEqual(dueMs)
-    expect(await stage.pending()).toEqual({})
+    expect(await wired.pending()).toEqual({})
   })
 
   it('is replaced and cancelled by its id, within its target only', async () => {
-    const stage = await new TimerStage({ nodes: 1 }).start()
-    await stage.createTopic('other')
-    await stage.send(...['a', 'b', 'c'].map((id) => ({ id, delay: '2s' })), {
+    const wired = await new WiredTimers({ nodes: 1 }).start()
+    await wired.createTopic('other')
+    await wired.send(...['a', 'b', 'c'].map((id) => ({ id, delay: '2s' })), {
       id: 'a',
       topic: 'other',
       delay: '2s',
     })
-    await stage.send(
+    await wired.send(
       cancel('a'),
       cancel('unknown'),
       { id: 'b', value: 'b again', delay: '4s' },
       { value: 'no id', delay: '1s' },
     )
-    expect(await stage.pending()).toEqual({ jobs: 3, other: 1 })
-    await stage.virtual.pass(5_000)
-    expect(await stage.values()).toEqual(['no id', 'c', 'b again'])
-    expect(await stage.values('other')).toEqual(['a'])
+    expect(await wired.pending()).toEqual({ jobs: 3, other: 1 })
+    await wired.stage.pass(5_000)
+    expect(await wired.values()).toEqual(['no id', 'c', 'b again'])
+    expect(await wired.values('other')).toEqual(['a'])
   })
 
   it('in a compressed batch is stored once, although its retry comes after the target was deleted', async () => {
-    const stage = await new TimerStage({ nodes: 1 }).start()
+    const wired = await new WiredTimers({ nodes: 1 }).start()
     const fields = { producerId: 9, producerEpoch: 0, baseSequence: 0 }
     const batch = (): Uint8Array =>
-      compressBatch(timerBatch([{ value: 'x'.repeat(500), delay: '1s' }], stage.nowMs, fields), 'gzip', cpu)
-    expect(await stage.virtual.done(Promise.all([stage.produce(batch()), stage.produce(batch())]))).toEqual([
+      compressBatch(timerBatch([{ value: 'x'.repeat(500), delay: '1s' }], wired.nowMs, fields), 'gzip', cpu)
+    expect(await wired.stage.done(Promise.all([wired.produce(batch()), wired.produce(batch())]))).toEqual([
       'stored',
       'stored',
     ])
-    await stage.virtual.pass(2_000)
-    expect(await stage.values()).toEqual(['x'.repeat(500)])
-    await stage.virtual.done(stage.admin.deleteTopic('jobs'))
-    expect(await stage.virtual.done(stage.produce(batch()))).toBe('stored')
+    await wired.stage.pass(2_000)
+    expect(await wired.values()).toEqual(['x'.repeat(500)])
+    await wired.stage.done(wired.admin.deleteTopic('jobs'))
+    expect(await wired.stage.done(wired.produce(batch()))).toBe('stored')
   })
 
   it('waits briefly for a target that is being created, and keeps its place meanwhile', async () => {
-    const stage = await new TimerStage().start()
-    const send = (...timers: TimerInput[]): Promise<string> => stage.produce(timerBatch(timers, stage.nowMs))
+    const wired = await new WiredTimers().start()
+    const send = (...timers: TimerInput[]): Promise<string> => wired.produce(timerBatch(timers, wired.nowMs))
     const sent = Promise.all([
       send({ id: 'a', delay: '1s' }, { id: 'b', topic: 'new', delay: '1s' }),
       send(cancel('a')),
     ])
-    await stage.createTopic('new')
-    expect(await stage.virtual.done(sent)).toEqual(['stored', 'stored'])
-    expect(await stage.pending()).toEqual({ new: 1 })
-    expect(await stage.trySend([{ id: 'c', topic: 'missing', delay: '1s' }])).toMatch(
+    await wired.createTopic('new')
+    expect(await wired.stage.done(sent)).toEqual(['stored', 'stored'])
+    expect(await wired.pending()).toEqual({ new: 1 })
+    expect(await wired.trySend([{ id: 'c', topic: 'missing', delay: '1s' }])).toMatch(
       /^INVALID_RECORD: .*"missing", which does not exist/,
     )
   })
 
   it('counts only when its transaction commits, and an open cancellation holds it, also across a failover', async () => {
-    const stage = await new TimerStage().start()
-    await stage.send(
+    const wired = await new WiredTimers().start()
+    await wired.send(
       { id: 'kept', delay: '1s' },
       { id: 'cancelled', delay: '1s' },
       { id: 'free', delay: '1s' },
     )
-    const endFirst = await stage.sendInTransaction(
+    const endFirst = await wired.sendInTransaction(
       'first',
       { id: 'committed', delay: '0s' },
       cancel('cancelled'),
     )
-    const endSecond = await stage.sendInTransaction('second', { id: 'aborted', delay: '0s' }, cancel('kept'))
-    await stage.virtual.pass(2_000)
-    stage.leader.kill()
-    await stage.virtual.pass(10_000)
-    expect(await stage.values()).toEqual(['free'])
+    const endSecond = await wired.sendInTransaction('second', { id: 'aborted', delay: '0s' }, cancel('kept'))
+    await wired.stage.pass(2_000)
+    wired.leader.kill()
+    await wired.stage.pass(10_000)
+    expect(await wired.values()).toEqual(['free'])
     await endFirst(true)
     await endSecond(false)
-    expect(await stage.values()).toEqual(['free', 'committed', 'kept'])
-    expect(await stage.pending()).toEqual({})
+    expect(await wired.values()).toEqual(['free', 'committed', 'kept'])
+    expect(await wired.pending()).toEqual({})
   })
 
   it('that is replaced while it is being published -> each version is published at most once, and the last one always', async () => {
-    const stage = await new TimerStage().start()
+    const wired = await new WiredTimers().start()
     const expected: string[] = []
     const outcomes = new Set<boolean>()
     for (let lagMs = -6; lagMs <= 20; lagMs++) {
-      const dueMs = stage.nowMs + 200
-      await stage.send({ id: 'a', value: `old ${lagMs}`, deliverAt: dueMs })
-      await stage.virtual.pass(dueMs + lagMs - stage.nowMs)
-      await stage.send({ id: 'a', value: `new ${lagMs}`, delay: '100ms' })
-      await stage.virtual.pass(300)
-      const isTooLate = (await stage.values()).includes(`old ${lagMs}`)
+      const dueMs = wired.nowMs + 200
+      await wired.send({ id: 'a', value: `old ${lagMs}`, deliverAt: dueMs })
+      await wired.stage.pass(dueMs + lagMs - wired.nowMs)
+      await wired.send({ id: 'a', value: `new ${lagMs}`, delay: '100ms' })
+      await wired.stage.pass(300)
+      const isTooLate = (await wired.values()).includes(`old ${lagMs}`)
       outcomes.add(isTooLate)
       expected.push(...(isTooLate && lagMs >= 0 ? [`old ${lagMs}`] : []), `new ${lagMs}`)
     }
-    expect(await stage.values()).toEqual(expected)
+    expect(await wired.values()).toEqual(expected)
     expect(outcomes.size).toBe(2)
   })
 })
 
 describe('pending timers', () => {
   it('are listed by due time in pages, by target and by id, without the targets that the caller may not read', async () => {
-    const stage = await new TimerStage({ nodes: 1 }).start()
-    await stage.createTopic('other')
-    const dueMs = stage.nowMs + 60_000
-    await stage.send(
+    const wired = await new WiredTimers({ nodes: 1 }).start()
+    await wired.createTopic('other')
+    const dueMs = wired.nowMs + 60_000
+    await wired.send(
       ...[3, 1, 1, 2, 0].map((seconds, i) => ({ id: `t${i}`, deliverAt: dueMs + seconds * 1_000 })),
       { id: 't0', topic: 'other', deliverAt: dueMs + 5_000, key: 'k', partition: 0, value: 'four' },
     )
     const list = (
-      request: Partial<Parameters<typeof stage.timers.list>[0]>,
+      request: Partial<Parameters<typeof wired.timers.list>[0]>,
       mayRead: (topic: string) => boolean = () => true,
-    ) => stage.virtual.done(stage.timers.list({ ...ALL, ...request }, mayRead))
+    ) => wired.stage.done(wired.timers.list({ ...ALL, ...request }, mayRead))
     const first = await list({ limit: 2 })
     const second = await list({ limit: 4, after: first.next })
     expect([first, second].map(({ timers }) => timers.map(({ id }) => id))).toEqual([
@@ -185,10 +186,10 @@ describe('pending timers', () => {
   })
 
   it('show in the metrics', async () => {
-    const stage = await new TimerStage({ nodes: 1 }).start()
-    await stage.send({ id: 'a', deliverAt: stage.nowMs - 3_000 }, { id: 'b', every: '300d' })
-    await stage.virtual.pass(500)
-    const source = { broker: stage.leader.server!.broker, controller: null }
+    const wired = await new WiredTimers({ nodes: 1 }).start()
+    await wired.send({ id: 'a', deliverAt: wired.nowMs - 3_000 }, { id: 'b', every: '300d' })
+    await wired.stage.pass(500)
+    const source = { broker: wired.leader.server!.broker, controller: null }
     const samples = await Promise.all(
       TIMER_METRICS.map(async ({ name, samples }) => [name, [...(await samples(source, NO_SCRAPE))]]),
     )
@@ -206,21 +207,21 @@ describe('pending timers', () => {
   })
 
   it('beyond the memory budget -> new ones are refused, and stored ones can be replaced and cancelled', async () => {
-    const stage = await new TimerStage({ nodes: 1 }).start()
-    await stage.send(...Array.from({ length: 1_000 }, (_, i) => ({ id: `t${i}`, delay: '1h' })))
-    Object.assign(servicesOf(stage.leader).environment.process, { memoryMaxBytes: 16 * 20_000 })
-    expect(await stage.trySend([{ id: 'new', delay: '1h' }])).toMatch(
+    const wired = await new WiredTimers({ nodes: 1 }).start()
+    await wired.send(...Array.from({ length: 1_000 }, (_, i) => ({ id: `t${i}`, delay: '1h' })))
+    Object.assign(servicesOf(wired.leader).environment.process, { memoryMaxBytes: 16 * 20_000 })
+    expect(await wired.trySend([{ id: 'new', delay: '1h' }])).toMatch(
       /^POLICY_VIOLATION: .*memory budget of 20000 bytes/,
     )
-    expect(await stage.trySend([{ id: 'new', every: '1h' }])).toMatch(/^POLICY_VIOLATION/)
-    await stage.send({ id: 't0', delay: '2h' }, ...Array.from({ length: 500 }, (_, i) => cancel(`t${i + 1}`)))
-    await stage.send({ id: 'new', delay: '1h' })
+    expect(await wired.trySend([{ id: 'new', every: '1h' }])).toMatch(/^POLICY_VIOLATION/)
+    await wired.send({ id: 't0', delay: '2h' }, ...Array.from({ length: 500 }, (_, i) => cancel(`t${i + 1}`)))
+    await wired.send({ id: 'new', delay: '1h' })
   })
 
   it('cannot be lost by an administrator of the timer topic', async () => {
-    const { admin, virtual, store, leader } = await new TimerStage({ nodes: 1 }).start()
+    const { admin, stage, store, leader } = await new WiredTimers({ nodes: 1 }).start()
     const topic = TIMERS_TOPIC
-    const codeOf = (work: Promise<unknown>): Promise<unknown> => virtual.done(work).catch(({ code }) => code)
+    const codeOf = (work: Promise<unknown>): Promise<unknown> => stage.done(work).catch(({ code }) => code)
     expect(await codeOf(admin.deleteTopic(topic))).toBe('INVALID_TOPIC')
     expect(await codeOf(admin.createPartitions(topic, 2))).toBe('INVALID_TOPIC')
     for (const configs of [
@@ -229,7 +230,7 @@ describe('pending timers', () => {
     ])
       expect(await codeOf(admin.alterConfigs({ topic, set: configs }))).toBe('INVALID_CONFIG')
     const partitions = [{ topicId: store.id, partition: 0, currentLeaderEpoch: -1, beforeOffset: null }]
-    const deleted = await virtual.done(
+    const deleted = await stage.done(
       servicesOf(leader).deleteRecords.handle({ partitions, timeoutMs: 1_000 }),
     )
     expect(deleted.partitions[0]!.error?.detail).toContain('cannot be deleted by offset')

@@ -12,26 +12,25 @@ import { TIMERS_TOPIC } from '../../../src/model/topic-name.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 import { cancel, cpu } from '../../core/timers/timer-batches.ts'
 import { filesContaining } from '../../io/storage/file-search.ts'
-
-import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
-import { servicesOf, TimerStage } from './timer-stage.ts'
+import { servicesOf, startStage } from '../../support/stage.ts'
+import { WiredTimers } from './wired-timers.ts'
 
 const FAST_FAILOVER = { 'broker.session.timeout.ms': 1_000, 'broker.heartbeat.interval.ms': 200 }
 const topic = 'users'
 const key = 'ada'
 
-async function start(options: ConstructorParameters<typeof TimerStage>[0] = {}) {
-  const stage = await new TimerStage(options).start()
-  await stage.createTopic(topic, { configs: { 'key.index': 'true' } })
-  const { virtual } = stage
-  const users = virtual.cluster.client().client.topic(topic, { value: text() })
-  const run = <T>(work: Promise<T>) => virtual.done(work, 60_000)
+async function start(options: ConstructorParameters<typeof WiredTimers>[0] = {}) {
+  const wired = await new WiredTimers(options).start()
+  await wired.createTopic(topic, { configs: { 'key.index': 'true' } })
+  const { stage } = wired
+  const users = stage.newClient().topic(topic, { value: text() })
+  const run = <T>(work: Promise<T>) => stage.done(work, 60_000)
   /** The committed records of the key from its last marker on, which is null. */
   const sinceMarker = async () => {
-    const records = (await stage.records(topic)).filter((record) => record.key === key && record.isCommitted)
+    const records = (await wired.records(topic)).filter((record) => record.key === key && record.isCommitted)
     return records.slice(records.findLastIndex(({ value }) => value === null)).map(({ value }) => value)
   }
-  return { stage, virtual, users, run, sinceMarker }
+  return { wired, stage, users, run, sinceMarker }
 }
 
 /** Lets the test decide on each request between brokers that has the API's name. */
@@ -120,63 +119,63 @@ describe('an erasure and the timers of its key', () => {
   })
 
   it('more timers than one request reads, in scattered batches, after a failover -> all of that key end', async () => {
-    const { stage, virtual, users, run } = await start({ settings: FAST_FAILOVER })
+    const { wired, stage, users, run } = await start({ settings: FAST_FAILOVER })
     const timers = (from: number) =>
       Array.from({ length: 6_000 }, (_, i) => ({
         ...{ id: `t${from + i}`, topic, delay: `${3_600 + i}s` },
         key: i % 100 === 0 ? 'bob' : key,
       }))
-    await stage.send(...timers(0))
-    stage.leader.kill()
-    await virtual.pass(5_000)
-    await stage.send(...timers(6_000))
+    await wired.send(...timers(0))
+    wired.leader.kill()
+    await stage.pass(5_000)
+    await wired.send(...timers(6_000))
     await run(users.erase(key))
-    await virtual.pass(1_000)
-    expect(await stage.pending()).toEqual({ [topic]: 120 })
+    await stage.pass(1_000)
+    expect(await wired.pending()).toEqual({ [topic]: 120 })
   })
 
   it('a blocked timer -> ends too', async () => {
-    const { stage, virtual, users, run } = await start()
-    await stage.send({ id: 'large', topic, key, delay: '2s', value: 'x'.repeat(5_000) })
-    await run(stage.admin.alterConfigs({ topic, set: { 'max.message.bytes': '2048' } }))
-    await virtual.pass(4_000)
-    expect([...stage.timers.localCounts()]).toMatchObject([{ blocked: 1 }])
+    const { wired, stage, users, run } = await start()
+    await wired.send({ id: 'large', topic, key, delay: '2s', value: 'x'.repeat(5_000) })
+    await run(wired.admin.alterConfigs({ topic, set: { 'max.message.bytes': '2048' } }))
+    await stage.pass(4_000)
+    expect([...wired.timers.localCounts()]).toMatchObject([{ blocked: 1 }])
     await run(users.erase(key))
-    expect(await stage.pending()).toEqual({})
+    expect(await wired.pending()).toEqual({})
   })
 
   it('a job whose publication has failed, and which its topic now rules out -> ends too', async () => {
-    const { stage, virtual, users, run } = await start()
+    const { wired, stage, users, run } = await start()
     let attempts = 0
     intercept('append', () => Promise.reject(new VltavaError('CONNECTION_LOST', `Attempt ${++attempts}.`)))
     await run(users.send('x'.repeat(5_000), { key, id: 'a', delay: '1s' }))
-    await virtual.until(() => attempts > 0)
-    await run(stage.admin.alterConfigs({ topic, set: { 'max.message.bytes': '2048' } }))
+    await stage.until(() => attempts > 0)
+    await run(wired.admin.alterConfigs({ topic, set: { 'max.message.bytes': '2048' } }))
     await run(users.erase(key))
-    expect(await stage.pending()).toEqual({})
+    expect(await wired.pending()).toEqual({})
   })
 
   it('a client never stops adding timers of the key -> the erasure ends the earlier ones, and returns', async () => {
-    const { stage, users, run } = await start()
-    await stage.send({ id: 'old', topic, key, delay: '1h' })
+    const { wired, users, run } = await start()
+    await wired.send({ id: 'old', topic, key, delay: '1h' })
     let count = 0
     intercept('erase-timers', (_, send) =>
       users.send('new', { key, timerId: `new${count++}`, delay: '1h' }).then(send),
     )
     await run(users.erase(key))
-    expect([count, await stage.pending()]).toEqual([2, { [topic]: 1 }])
+    expect([count, await wired.pending()]).toEqual([2, { [topic]: 1 }])
   })
 
   it('a schedule runs between the two rounds -> its successor ends', async () => {
-    const { stage, virtual, users, run, sinceMarker } = await start()
+    const { wired, stage, users, run, sinceMarker } = await start()
     await run(users.schedule('s', 'run', { key, every: '1s' }))
     const held = holdFirst('erase-timers', { matches: (body) => !JSON.stringify(body).includes('null') })
     const erased = users.erase(key)
-    await virtual.pass(1_500)
+    await stage.pass(1_500)
     held.release()
     await run(erased)
-    await virtual.pass(3_000)
-    expect([await sinceMarker(), await stage.pending()]).toEqual([[null], {}])
+    await stage.pass(3_000)
+    expect([await sinceMarker(), await wired.pending()]).toEqual([[null], {}])
   })
 })
 
@@ -201,17 +200,17 @@ describe('an erasure during a publication', () => {
   ] as const)(
     'a %s whose %s is slow (cancelled meanwhile: %s) -> it lies before the marker',
     async (kind, api, isCancelled) => {
-      const { stage, virtual, users, run, sinceMarker } = await start()
+      const { wired, stage, users, run, sinceMarker } = await start()
       const held = holdFirst(api)
       await run(send(kind, users))
-      await virtual.until(() => held.sent !== null)
-      if (isCancelled) await stage.send(cancel('a', topic))
+      await stage.until(() => held.sent !== null)
+      if (isCancelled) await wired.send(cancel('a', topic))
       const erased = users.erase(key)
-      await virtual.pass(500)
+      await stage.pass(500)
       held.release()
       await run(erased)
-      await virtual.pass(5_000)
-      expect([await stage.values(topic), await sinceMarker(), await stage.pending()]).toEqual([
+      await stage.pass(5_000)
+      expect([await wired.values(topic), await sinceMarker(), await wired.pending()]).toEqual([
         ['value', null],
         [null],
         {},
@@ -227,25 +226,25 @@ describe('an erasure during a publication', () => {
   ] as const)(
     'the append of a %s arrives after the marker, because %s -> it stores nothing',
     async (kind, fault) => {
-      const { stage, virtual, users, run, sinceMarker } = await start({ settings: FAST_FAILOVER })
+      const { wired, stage, users, run, sinceMarker } = await start({ settings: FAST_FAILOVER })
       const held = holdFirst('append', { failsAtOnce: fault === 'its sender gives up' })
       await run(send(kind, users))
-      await virtual.until(() => held.sent !== null)
-      const { leader } = stage
+      await stage.until(() => held.sent !== null)
+      const { leader } = wired
       if (fault === 'its sender is deposed') {
         leader.pause()
         // The erasure must meet the job's timer at the next leader, before that has published it.
         held.refusesLater = true
-        await virtual.until(() => held.refusedCount > 0)
+        await stage.until(() => held.refusedCount > 0)
         held.refusesLater = false
       }
       await run(users.erase(key))
       leader.resume()
-      await virtual.pass(3_000)
+      await stage.pass(3_000)
       held.release()
       await run(held.sent!)
-      await virtual.pass(5_000)
-      expect([await sinceMarker(), await stage.pending()]).toEqual([[null], {}])
+      await stage.pass(5_000)
+      expect([await sinceMarker(), await wired.pending()]).toEqual([[null], {}])
     },
   )
 })
@@ -257,21 +256,21 @@ describe('an erasure and an open transaction', () => {
     ['replaces the timer', { id: 'old', key }, false, [null]],
     ['replaces the timer', { id: 'old', key }, true, [null]],
   ])('it %s (%j), and commits later: %s', async (_, timer, commit, expected) => {
-    const { stage, virtual, users, run, sinceMarker } = await start()
-    await stage.send({ id: 'old', topic, key, delay: '5s' })
-    const end = await stage.sendInTransaction('tx', { ...timer, topic, delay: '5s' })
+    const { wired, stage, users, run, sinceMarker } = await start()
+    await wired.send({ id: 'old', topic, key, delay: '5s' })
+    const end = await wired.sendInTransaction('tx', { ...timer, topic, delay: '5s' })
     await run(users.erase(key))
     await end(commit)
-    await virtual.pass(8_000)
+    await stage.pass(8_000)
     expect(await sinceMarker()).toEqual(expected)
   })
 
   it.each([true, false])(
     'it gives the timer another key -> the erasure waits for its end (commit: %s)',
     async (commit) => {
-      const { stage, virtual, users, run } = await start()
-      await stage.send({ id: 'a', topic, key, delay: '8s' })
-      const end = await stage.sendInTransaction('tx', {
+      const { wired, stage, users, run } = await start()
+      await wired.send({ id: 'a', topic, key, delay: '8s' })
+      const end = await wired.sendInTransaction('tx', {
         id: 'a',
         value: 'of bob',
         topic,
@@ -279,60 +278,60 @@ describe('an erasure and an open transaction', () => {
         delay: '8s',
       })
       const erased = users.erase(key)
-      await virtual.pass(1_000)
-      expect(await stage.values(topic)).toEqual([])
+      await stage.pass(1_000)
+      expect(await wired.values(topic)).toEqual([])
       await end(commit)
       await run(erased)
-      await virtual.pass(10_000)
-      expect(await stage.values(topic)).toEqual(commit ? [null, 'of bob'] : [null])
+      await stage.pass(10_000)
+      expect(await wired.values(topic)).toEqual(commit ? [null, 'of bob'] : [null])
     },
   )
 })
 
 describe('an erasure that must end no timer', () => {
   it('it is repeated with its id -> a later timer stays', async () => {
-    const { stage, users, run } = await start()
+    const { wired, users, run } = await start()
     await run(users.erase(key, { id: 'once' }))
-    await stage.send({ id: 'later', topic, key, delay: '1h' })
+    await wired.send({ id: 'later', topic, key, delay: '1h' })
     expect(await run(users.erase(key, { id: 'once' }))).toMatchObject({ duplicate: true })
-    expect(await stage.pending()).toEqual({ [topic]: 1 })
+    expect(await wired.pending()).toEqual({ [topic]: 1 })
   })
 
   it.each(['first', 'second'])(
     'the %s round of a failed attempt arrives after the retry -> a later timer stays',
     async (round) => {
-      const { stage, virtual, users, run } = await start()
-      await stage.send({ id: 'a', topic, key, delay: '1h' })
+      const { wired, stage, users, run } = await start()
+      await wired.send({ id: 'a', topic, key, delay: '1h' })
       const matches = (body: unknown) =>
         JSON.stringify(body).includes('"endBelow":null') === (round === 'first')
       const held = holdFirst('erase-timers', { matches, failsAtOnce: true })
       await run(users.erase(key))
-      expect(await stage.pending()).toEqual({})
-      await stage.send({ id: 'a', topic, key, delay: '1h' })
+      expect(await wired.pending()).toEqual({})
+      await wired.send({ id: 'a', topic, key, delay: '1h' })
       held.release()
       await run(held.sent!)
-      await virtual.pass(1_000)
-      expect(await stage.pending()).toEqual({ [topic]: 1 })
+      await stage.pass(1_000)
+      expect(await wired.pending()).toEqual({ [topic]: 1 })
     },
   )
 
   it('a second call with its id overtakes it -> a timer that follows that call stays', async () => {
-    const { stage, virtual, users, run } = await start()
+    const { wired, stage, users, run } = await start()
     const held = holdFirst('erase-timers')
-    const slow = virtual.cluster.client().client.topic(topic, { value: text() }).erase(key, { id: 'once' })
-    await virtual.until(() => held.sent !== null)
+    const slow = stage.newClient().topic(topic, { value: text() }).erase(key, { id: 'once' })
+    await stage.until(() => held.sent !== null)
     await run(users.erase(key, { id: 'once' }))
-    await stage.send({ id: 'later', topic, key, delay: '1h' })
+    await wired.send({ id: 'later', topic, key, delay: '1h' })
     held.release()
     expect(await run(slow)).toMatchObject({ duplicate: true })
-    expect(await stage.pending()).toEqual({ [topic]: 1 })
+    expect(await wired.pending()).toEqual({ [topic]: 1 })
   })
 
   it('no key index, the wrong partition or the wrong broker -> refused, and the timer stays', async () => {
-    const { stage, virtual, run } = await start()
-    await stage.createTopic('wide', { partitions: 2, configs: { 'key.index': 'true' } })
-    await stage.send(...['jobs', 'wide', topic].map((name) => ({ id: 'a', topic: name, key, delay: '1h' })))
-    const { image, peers } = servicesOf(stage.leader)
+    const { wired, stage, run } = await start()
+    await wired.createTopic('wide', { partitions: 2, configs: { 'key.index': 'true' } })
+    await wired.send(...['jobs', 'wide', topic].map((name) => ({ id: 'a', topic: name, key, delay: '1h' })))
+    const { image, peers } = servicesOf(wired.leader)
     const erase = async (name: string, partition: number, isAtLeader: boolean) => {
       const { topicId, partitions } = image.topics.get(image.topicIds.get(name)!)!
       const { leader, replicas } = partitions[partition]!
@@ -350,58 +349,56 @@ describe('an erasure that must end no timer', () => {
       /belongs to partition/,
     )
     expect(await erase(topic, 0, false)).toMatch(/does not lead/)
-    await virtual.pass(1_000)
-    expect(await stage.pending()).toEqual({ jobs: 1, wide: 1, [topic]: 1 })
+    await stage.pass(1_000)
+    expect(await wired.pending()).toEqual({ jobs: 1, wide: 1, [topic]: 1 })
   })
 })
 
 describe('an erasure without the leader of the timers', () => {
   it('that leader is unreachable -> a retriable error, and no marker', async () => {
-    const { stage, users, run } = await start()
+    const { wired, users, run } = await start()
     intercept('erase-timers', () => Promise.reject(new VltavaError('CONNECTION_FAILED')))
     const error = await run(users.erase(key, { timeout: '2s' }).catch((thrown: unknown) => thrown))
     expect(error).toMatchObject({
       retriable: true,
       message: expect.stringContaining('partition 0 of __vltava_timers'),
     })
-    expect(await stage.values(topic)).toEqual([])
+    expect(await wired.values(topic)).toEqual([])
   })
 })
 
 describe('an erasure at a broker that knows no timer topic', () => {
   async function startWithoutTimers() {
     const settings = { 'timer.topic.num.partitions': 1, 'timer.topic.replication.factor': 1 }
-    const virtual = new VirtualCluster({ seed: 1, nodes: 3, voters: 1, settings })
-    for (const node of virtual.cluster.nodes) node.start()
-    await virtual.untilAllReady()
-    const { client } = virtual.cluster.client()
+    const stage = await startStage({ seed: 1, nodes: 3, voters: 1, settings })
+    const client = stage.newClient()
     const users = client.topic(topic, { value: text() })
-    await virtual.done(users.create({ partitions: 3, replicationFactor: 1, keyIndex: true }))
-    await virtual.pass(100)
-    const { image } = servicesOf(virtual.cluster.node(1))
+    await stage.done(users.create({ partitions: 3, replicationFactor: 1, keyIndex: true }))
+    await stage.pass(100)
+    const { image } = servicesOf(stage.node(1))
     const { partitions } = image.topics.get(image.topicIds.get(topic)!)!
     const keyAt = (nodeId: number) =>
       'abcdefghijklmnop'
         .split('')
         .find((name) => partitions[partitionForKey(cpu.encodeUtf8(name), 3)]!.leader === nodeId)!
-    return { virtual, client, users, keyAt }
+    return { stage, client, users, keyAt }
   }
 
   it('its metadata is behind -> it catches up, and ends the first timer of the cluster', async () => {
-    const { virtual, client, users, keyAt } = await startWithoutTimers()
-    const [controller, , behind] = virtual.cluster.nodes
-    await virtual.done(users.append(keyAt(3), ['value']))
-    virtual.network.setLink(controller!.name, behind!.name, { latency: { minMs: 200, meanMs: 201 } })
-    await virtual.done(users.send('value', { key: keyAt(3), delay: '1h' }))
+    const { stage, client, users, keyAt } = await startWithoutTimers()
+    const [controller, , behind] = stage.nodes
+    await stage.done(users.append(keyAt(3), ['value']))
+    stage.network.setLink(controller!.name, behind!.name, { latency: { minMs: 200, meanMs: 201 } })
+    await stage.done(users.send('value', { key: keyAt(3), delay: '1h' }))
     expect(servicesOf(behind!).newestImage.topicIds.has(TIMERS_TOPIC)).toBe(false)
-    await virtual.done(users.erase(keyAt(3)))
-    expect(await virtual.done(client.admin.timers.count())).toEqual([])
+    await stage.done(users.erase(keyAt(3)))
+    expect(await stage.done(client.admin.timers.count())).toEqual([])
   })
 
   it('the controller is down -> the key is erased all the same', async () => {
-    const { virtual, users, keyAt } = await startWithoutTimers()
-    await virtual.done(users.append(keyAt(3), ['value']))
-    virtual.cluster.node(1).kill()
-    expect(await virtual.done(users.erase(keyAt(3)))).toMatchObject({ offset: 1 })
+    const { stage, users, keyAt } = await startWithoutTimers()
+    await stage.done(users.append(keyAt(3), ['value']))
+    stage.node(1).kill()
+    expect(await stage.done(users.erase(keyAt(3)))).toMatchObject({ offset: 1 })
   })
 })

@@ -10,7 +10,8 @@ import {
 import { identifyLocally } from '../../../src/broker/transactions/transaction-lookup.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { withLostMarkers } from '../../client/admin/held-transaction.ts'
-import { servicesOf, transactionalId, WiredTransaction } from './wired-transaction.ts'
+import { servicesOf } from '../../support/stage.ts'
+import { transactionalId, WiredTransaction } from './wired-transaction.ts'
 
 function optionsOf(services: BrokerNode, connectPeer = services.peers.connect): HangingOptions {
   const newestImage = () => services.newestImage
@@ -37,8 +38,8 @@ describe.each([1, 2] as const)('hanging transactions of version %d', (version) =
     vi.spyOn(tx.leader.markers, 'write').mockRejectedValue(new VltavaError('NOT_ENOUGH_REPLICAS'))
     for (const state of ['ongoing', 'prepare-commit']) {
       if (state !== 'ongoing') await tx.end(true)
-      expect([await tx.state(), await tx.virtual.done(find(tx))]).toEqual([state, []])
-      await expect(tx.virtual.done(abort(tx))).rejects.toMatchObject({ code: 'INVALID_TXN_STATE' })
+      expect([await tx.state(), await tx.stage.done(find(tx))]).toEqual([state, []])
+      await expect(tx.stage.done(abort(tx))).rejects.toMatchObject({ code: 'INVALID_TXN_STATE' })
     }
   })
 
@@ -46,9 +47,9 @@ describe.each([1, 2] as const)('hanging transactions of version %d', (version) =
     const tx = await begun(version)
     await withLostMarkers(tx.leader, () => commit(tx))
     const partitions = [{ ...tx.target, partition: 1 - tx.target.partition }]
-    await tx.virtual.done(tx.coordinator.addPartitions({ ...tx.producer, partitions }))
-    expect(await tx.virtual.done(find(tx))).toMatchObject([{ topic: 'orders', firstOffset: 0 }])
-    expect(await tx.virtual.done(abort(tx))).toBe(true)
+    await tx.stage.done(tx.coordinator.addPartitions({ ...tx.producer, partitions }))
+    expect(await tx.stage.done(find(tx))).toMatchObject([{ topic: 'orders', firstOffset: 0 }])
+    expect(await tx.stage.done(abort(tx))).toBe(true)
     expect([await tx.log(), tx.unstableOffsets, await tx.state()]).toEqual([['a', 'ABORT'], 0, 'ongoing'])
   })
 
@@ -74,7 +75,7 @@ describe('the check for hanging transactions', () => {
     const results = Promise.all([find(tx, slow), abort(tx, slow)])
     await commit(tx)
     released.resolve()
-    expect([await tx.virtual.done(results), await tx.log()]).toEqual([
+    expect([await tx.stage.done(results), await tx.log()]).toEqual([
       [[], false],
       ['a', 'COMMIT'],
     ])
@@ -88,17 +89,17 @@ describe('the check for hanging transactions', () => {
     )
     tx.coordinatorNode.kill()
     const refused = { reason: { code: 'COORDINATOR_NOT_AVAILABLE' } }
-    expect(await tx.virtual.done(Promise.allSettled([find(tx), abort(tx)]))).toMatchObject([refused, refused])
+    expect(await tx.stage.done(Promise.allSettled([find(tx), abort(tx)]))).toMatchObject([refused, refused])
   })
 })
 
 it('a listing of 200,000 ids in the worst order -> the first page', async () => {
   const tx = await begun(2)
-  const view = await tx.virtual.done(tx.coordinator.describe(transactionalId))
+  const view = await tx.stage.done(tx.coordinator.describe(transactionalId))
   const ids = Array.from({ length: 200_000 }, (_, i) => String(999_999 - i))
   vi.spyOn(tx.coordinator, 'list').mockResolvedValue(ids.map((id) => ({ ...view, transactionalId: id })))
-  const { transactions, hasMore } = await tx.virtual.done(
-    tx.virtual.cluster.client().client.admin.transactions.list({ all: true }),
+  const { transactions, hasMore } = await tx.stage.done(
+    tx.stage.newClient().admin.transactions.list({ all: true }),
   )
   expect([transactions.map((one) => one.transactionalId), hasMore]).toEqual([
     ids.slice(-1_000).reverse(),
@@ -110,25 +111,25 @@ it.each([1, 2] as const)(
   'version %i: an abort of the transaction that was described -> spares the next one of its producer',
   async (version) => {
     const tx = await begun(version)
-    const { transactions } = tx.virtual.cluster.client().client.admin
-    const describeIt = () => tx.virtual.done(transactions.describe(transactionalId))
+    const { transactions } = tx.stage.newClient().admin
+    const describeIt = () => tx.stage.done(transactions.describe(transactionalId))
     const first = await describeIt()
     await commit(tx)
     await tx.begin('b', version === 1 ? 1 : 0)
     const second = await describeIt()
     expect(second.producerEpoch - first.producerEpoch).toBe(version - 1)
-    expect(await tx.virtual.done(transactions.abort(transactionalId, { only: first }))).toBe(false)
+    expect(await tx.stage.done(transactions.abort(transactionalId, { only: first }))).toBe(false)
     expect((await describeIt()).state).toBe('ongoing')
-    expect(await tx.virtual.done(transactions.abort(transactionalId, { only: second }))).toBe(true)
+    expect(await tx.stage.done(transactions.abort(transactionalId, { only: second }))).toBe(true)
     expect(await tx.log()).toEqual(['a', 'COMMIT', 'b', 'ABORT'])
   },
 )
 
 it('an abort of a transaction that was described without its start, as by 0.6.0 -> refused', async () => {
   const tx = await begun(2)
-  const { transactions } = tx.virtual.cluster.client().client.admin
-  const only = { ...(await tx.virtual.done(transactions.describe(transactionalId))), startedAtMs: undefined }
-  await expect(tx.virtual.done(transactions.abort(transactionalId, { only }))).rejects.toMatchObject({
+  const { transactions } = tx.stage.newClient().admin
+  const only = { ...(await tx.stage.done(transactions.describe(transactionalId))), startedAtMs: undefined }
+  await expect(tx.stage.done(transactions.abort(transactionalId, { only }))).rejects.toMatchObject({
     code: 'UNSUPPORTED_VERSION',
   })
   expect(await tx.log()).toEqual(['a'])
@@ -137,8 +138,8 @@ it('an abort of a transaction that was described without its start, as by 0.6.0 
 it('an abort by id with an unknown outcome -> reported as such, and not repeated', async () => {
   const tx = await begun(2)
   const spy = vi.spyOn(tx.coordinator, 'abort').mockRejectedValue(new VltavaError('NOT_COORDINATOR'))
-  const aborting = tx.virtual.cluster.client().client.admin.transactions.abort(transactionalId)
-  await expect(tx.virtual.done(aborting)).rejects.toMatchObject({
+  const aborting = tx.stage.newClient().admin.transactions.abort(transactionalId)
+  await expect(tx.stage.done(aborting)).rejects.toMatchObject({
     definite: false,
     message: expect.stringContaining('not confirmed'),
   })

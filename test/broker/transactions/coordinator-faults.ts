@@ -22,7 +22,7 @@ export async function moveCoordinator(tx: WiredTransaction, leader: number): Pro
     replica: leader,
     timeoutMs: 5_000,
   } as const
-  await tx.virtual.done(tx.leader.forward(electLeaders, request))
+  await tx.stage.done(tx.leader.forward(electLeaders, request))
   // The previous leader may learn of the move after its successor.
-  await tx.virtual.until(() => tx.store.leaders.length === 1 && tx.store.leaders[0]!.id === leader)
+  await tx.stage.until(() => tx.store.leaders.length === 1 && tx.store.leaders[0]!.id === leader)
 }

@@ -45,9 +45,9 @@ describe('holding markers for a backup', () => {
     const ended = tx.coordinator.end({ ...tx.producer, commit: true, version: 2 }).then(() => {
       hasResponded = true
     })
-    await tx.virtual.pass(500)
+    await tx.stage.pass(500)
     expect([await tx.log(), hasResponded]).toEqual([['a'], false])
-    await tx.virtual.done(ended)
+    await tx.stage.done(ended)
     await tx.untilComplete()
     expect([await tx.log(), tx.coordinator.releaseMarkers('h')]).toEqual([['a', 'COMMIT'], false])
   })

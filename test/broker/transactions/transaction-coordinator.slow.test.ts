@@ -4,10 +4,10 @@ import { alterConfigs } from '../../../src/formats/protocol/configs.ts'
 import { partitionForCoordinatorKey } from '../../../src/model/coordinator-partition.ts'
 import { errorNameForCode } from '../../../src/model/error-codes.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
+import { servicesOf } from '../../support/stage.ts'
 import { expectRefusal } from '../groups/wired-group.ts'
 import { holdMarkers, moveCoordinator } from './coordinator-faults.ts'
-import { servicesOf, transactionalId, WiredTransaction } from './wired-transaction.ts'
+import { transactionalId, WiredTransaction } from './wired-transaction.ts'
 
 const DAY_MS = 86_400_000
 
@@ -22,23 +22,20 @@ describe.each([1, 2] as const)('markers of transaction version %d', (version) =>
     let { sequence } = request
     const deliver = async (change = {}) => {
       const markers = [{ ...request.markers[0]!, ...change }]
-      const { errors } = await tx.virtual.done(
+      const { errors } = await tx.stage.done(
         tx.leader.markers.handle({ ...request, markers, sequence: ++sequence }, senderId),
       )
       return errors[0] && errorNameForCode(errors[0].code)
     }
-    await expectRefusal(
-      tx.virtual.done(tx.leader.markers.handle(request, senderId)),
-      'OPERATION_NOT_ATTEMPTED',
-    )
+    await expectRefusal(tx.stage.done(tx.leader.markers.handle(request, senderId)), 'OPERATION_NOT_ATTEMPTED')
     if (version === 2) expect(await deliver()).toBe('INVALID_PRODUCER_EPOCH')
     expect(await deliver({ coordinatorEpoch: 9 })).toBe('UNKNOWN_LEADER_EPOCH')
     const leader = tx.orders.leaders[0]!
     leader.kill()
-    await tx.virtual.until(() => tx.orders.leaders.length > 0)
+    await tx.stage.until(() => tx.orders.leaders.length > 0)
     expect(await deliver()).toBe('FENCED_LEADER_EPOCH')
     await moveCoordinator(tx, 6 - leader.id - senderId)
-    await tx.virtual.pass(100)
+    await tx.stage.pass(100)
     expect(await deliver({ leaderEpoch: tx.orders.image.leaderEpoch })).toBe('TRANSACTION_COORDINATOR_FENCED')
     expect([await tx.log(), tx.unstableOffsets]).toEqual([['a', 'COMMIT', 'b'], 1])
   })
@@ -69,9 +66,9 @@ describe('the coordinator', () => {
     await tx.end(true)
     expect(await tx.write('b')).toBe('CONCURRENT_TRANSACTIONS')
     const retry = tx.send('b')
-    await tx.virtual.pass(300)
+    await tx.stage.pass(300)
     release()
-    expect([await tx.virtual.done(retry), tx.unstableOffsets]).toEqual(['stored', 1])
+    expect([await tx.stage.done(retry), tx.unstableOffsets]).toEqual(['stored', 1])
   })
 
   it('TX-10: the write of a fencing abort fails for a while -> no marker until then, and one abort', async () => {
@@ -86,7 +83,7 @@ describe('the coordinator', () => {
     await expectRefusal(tx.init(), 'COORDINATOR_NOT_AVAILABLE', 'too full')
     expect(await tx.log()).toEqual(['a'])
     append.mockRestore()
-    await tx.virtual.pass(500)
+    await tx.stage.pass(500)
     await tx.init()
     expect([tx.producer.producerEpoch, await tx.log()]).toEqual([2, ['a', 'ABORT']])
     expect(await tx.write('b', 1, zombie)).toBe('INVALID_PRODUCER_EPOCH')
@@ -97,11 +94,11 @@ describe('the coordinator', () => {
     'TX-13: version %d asks a deposed coordinator, which missed the transaction -> no verdict',
     async (version) => {
       const tx = await new WiredTransaction(version, { 'replica.lag.time.max.ms': 60_000 }).start()
-      const { cluster, network } = tx.virtual
+      const { cluster, network } = tx.stage
       await tx.begin('a')
       await tx.end(true)
       await tx.untilComplete()
-      await tx.virtual.pass(100)
+      await tx.stage.pass(100)
       const old = await tx.replaceCoordinator((node) =>
         network.partition([
           [node.name],
@@ -110,16 +107,16 @@ describe('the coordinator', () => {
       )
       await tx.begin('b', version === 1 ? 1 : 0)
       const ended = servicesOf(old).transactions.end({ ...tx.producer, commit: true, version })
-      await expectRefusal(tx.virtual.done(ended), 'COORDINATOR_NOT_AVAILABLE')
+      await expectRefusal(tx.stage.done(ended), 'COORDINATOR_NOT_AVAILABLE')
       expect(await tx.state()).toBe('ongoing')
     },
   )
 
   it('TX-08: a load outlives its leadership, and another reads a compacted log -> only the second takes effect', async () => {
     const tx = await new WiredTransaction(2, { 'log.cleaner.backoff.ms': 100 }).start()
-    const { virtual, store, leader } = tx
+    const { stage, store, leader } = tx
     const changes = [{ name: 'segment.ms', value: '100' }]
-    await virtual.done(
+    await stage.done(
       leader.forward(alterConfigs, {
         resource: 'topic',
         name: store.name,
@@ -130,12 +127,12 @@ describe('the coordinator', () => {
     )
     for (let i = 0; i < 8; i++) {
       await tx.end(false)
-      await virtual.pass(300)
+      await stage.pass(300)
     }
     await tx.begin('a')
-    await virtual.pass(3_000)
-    expect(virtual.events).toContain('log-compacted')
-    const before = await virtual.done(tx.coordinator.describe(transactionalId))
+    await stage.pass(3_000)
+    expect(stage.events).toContain('log-compacted')
+    const before = await stage.done(tx.coordinator.describe(transactionalId))
     const { log } = store.replicaOn(tx.orders.leaders[0]!)!
     const read = log.read.bind(log)
     const released = deferred<void>()
@@ -144,13 +141,13 @@ describe('the coordinator', () => {
     await moveCoordinator(tx, leader.nodeId)
     await expectRefusal(tx.end(true), 'COORDINATOR_LOAD_IN_PROGRESS')
     await moveCoordinator(tx, first)
-    await virtual.pass(100)
+    await stage.pass(100)
     released.resolve()
-    expect(await virtual.done(tx.coordinator.describe(transactionalId))).toMatchObject({
+    expect(await stage.done(tx.coordinator.describe(transactionalId))).toMatchObject({
       ...before,
       elapsedMs: expect.any(Number) as number,
     })
-    await expectRefusal(virtual.done(leader.transactions.describe(transactionalId)), 'NOT_COORDINATOR')
+    await expectRefusal(stage.done(leader.transactions.describe(transactionalId)), 'NOT_COORDINATOR')
     expect(leader.transactions.memory.usedBytes).toBe(0)
   })
 
@@ -158,8 +155,8 @@ describe('the coordinator', () => {
     const tx = await new WiredTransaction().start()
     const { partition } = tx.orders
     await tx.begin('a')
-    await tx.virtual.done(tx.virtual.cluster.client().client.admin.deleteTopic('orders'))
-    const recreated = await VirtualTopic.create(tx.virtual, { name: 'orders', partitions: 2 })
+    await tx.stage.done(tx.stage.newClient().admin.deleteTopic('orders'))
+    const recreated = await tx.stage.createTopic({ name: 'orders', partitions: 2 })
     await expectRefusal(tx.add(), 'UNKNOWN_TOPIC_ID')
     await tx.end(true)
     tx.orders = Object.assign(recreated, { partition })
@@ -175,12 +172,12 @@ describe('the coordinator', () => {
     'TX-28: the clocks jump by %d ms, with %d failovers -> aborted after the timeout, and within 1.5 times it',
     async (jumpMs, failovers) => {
       const tx = await new WiredTransaction().start(8_000)
-      const { kernel, cluster } = tx.virtual
+      const { kernel, cluster } = tx.stage
       const startMs = kernel.nowMs
       await tx.begin('a')
       for (const node of cluster.nodes) node.currentIncarnation!.clock.jumpWall(jumpMs)
       for (let i = 0; i < failovers; i++) {
-        await tx.virtual.pass(2_400)
+        await tx.stage.pass(2_400)
         await moveCoordinator(tx, (tx.coordinatorNode.id % 3) + 1)
       }
       expect([await tx.untilComplete(), await tx.log()]).toEqual(['complete-abort', ['a', 'ABORT']])
@@ -198,8 +195,8 @@ describe('the coordinator', () => {
     await tx.begin('a')
     const { usedBytes } = tx.coordinator.memory
     await tx.init({ transactionalId: 'idle' })
-    await tx.virtual.until(() => tx.coordinator.idCount === 1)
-    await tx.virtual.pass(100)
+    await tx.stage.until(() => tx.coordinator.idCount === 1)
+    await tx.stage.pass(100)
     expect(tx.coordinator.memory.usedBytes).toBe(usedBytes)
     await tx.replaceCoordinator()
     await expectRefusal(tx.end(false), 'INVALID_PRODUCER_ID_MAPPING', 'transactional.id.expiration.ms')
@@ -212,8 +209,8 @@ describe('the coordinator', () => {
       'transactional.id.expiration.ms': 1_000,
       'transaction.remove.expired.transaction.cleanup.interval.ms': 10_000,
     }).startCluster()
-    const { coordinator, virtual } = tx
-    await virtual.until(() => coordinator.loadedPartitions().length === 2)
+    const { coordinator, stage } = tx
+    await stage.until(() => coordinator.loadedPartitions().length === 2)
     const healthy = coordinator.loadedPartitions().find((partition) => partition !== 0)!
     const ids = Array.from({ length: 7_000 }, (_, i) => `idle-${i}`)
     const idsOf = (partition: number) => ids.filter((id) => partitionForCoordinatorKey(id, 6) === partition)
@@ -221,16 +218,16 @@ describe('the coordinator', () => {
     const inits = idsOf(0)
       .slice(0, 1_000)
       .map((id) => coordinator.initProducer({ ...request, transactionalId: id }))
-    await virtual.done(Promise.all(inits))
+    await stage.done(Promise.all(inits))
     vi.spyOn(tx.store.replicaOn(tx.coordinatorNode)!.requireLeader(), 'appendValidated').mockImplementation(
       () => {
         throw new VltavaError('DISK_FULL')
       },
     )
-    await virtual.until(() => coordinator.idCount === 0, 30_000)
+    await stage.until(() => coordinator.idCount === 0, 30_000)
     await tx.init({ transactionalId: idsOf(healthy)[0]! })
     expect(coordinator.idCount).toBe(1)
-    await virtual.until(() => coordinator.idCount === 0, 30_000)
+    await stage.until(() => coordinator.idCount === 0, 30_000)
   })
 
   it('SEC-44: the memory budget is used up -> new ids are refused, and existing ones go on', async () => {

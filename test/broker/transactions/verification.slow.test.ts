@@ -34,12 +34,12 @@ describe.each([1, 2] as const)('transaction version %d', (version) => {
       )
       await tx.add()
       const late = tx.send('late')
-      await tx.virtual.pass(100)
+      await tx.stage.pass(100)
       await tx.end(false)
       await tx.untilComplete()
       if (beginsNext) await tx.begin('next')
       released.resolve()
-      expect(await tx.virtual.done(late)).toBe('TRANSACTION_ABORTABLE')
+      expect(await tx.stage.done(late)).toBe('TRANSACTION_ABORTABLE')
       expect(await tx.log()).toEqual(beginsNext ? ['ABORT', 'next'] : ['ABORT'])
     },
   )
@@ -50,7 +50,7 @@ describe.each([1, 2] as const)('transaction version %d', (version) => {
       .spyOn(tx.coordinator, 'verify')
       .mockRejectedValueOnce(new VltavaError('CONCURRENT_TRANSACTIONS'))
     const values = ['a', 'b', 'c', 'd', 'e']
-    const sendAll = () => tx.virtual.done(Promise.all(values.map((value, i) => tx.send(value, i))))
+    const sendAll = () => tx.stage.done(Promise.all(values.map((value, i) => tx.send(value, i))))
     await tx.add()
     expect(await sendAll()).toEqual(values.map(() => 'CONCURRENT_TRANSACTIONS'))
     expect(await sendAll()).toEqual(values.map(() => 'stored'))
@@ -62,7 +62,7 @@ describe.each([1, 2] as const)('transaction version %d', (version) => {
     const tx = await new WiredTransaction(version).start()
     await tx.begin('a')
     tx.orders.leaders[0]!.kill()
-    await tx.virtual.until(() => tx.orders.leaders.length > 0)
+    await tx.stage.until(() => tx.orders.leaders.length > 0)
     expect([await tx.write('a'), await tx.write('b', 1), tx.unstableOffsets]).toEqual(['stored', 'stored', 2])
     await tx.end(true)
     await tx.untilComplete()
@@ -116,6 +116,6 @@ describe('bad writes', () => {
       version: 1,
       coordinatorEpoch: tx.store.image.leaderEpoch + 1,
     } as const
-    await expectRefusal(tx.virtual.done(tx.coordinator.verify(request, [tx.target])), 'NOT_COORDINATOR')
+    await expectRefusal(tx.stage.done(tx.coordinator.verify(request, [tx.target])), 'NOT_COORDINATOR')
   })
 })

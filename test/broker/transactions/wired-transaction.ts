@@ -1,4 +1,5 @@
 // The transactional id "billing" of a virtual cluster, driven request by request through the brokers' own services.
+
 import { expect, onTestFinished } from 'vitest'
 import type { BrokerNode } from '../../../src/broker/broker-node.ts'
 import type { ProduceOptions } from '../../../src/broker/requests/produce-handler.ts'
@@ -14,13 +15,10 @@ import type {
 } from '../../../src/model/transactions/transaction.ts'
 import { UNRESTRICTED } from '../../../src/security/acl/permissions.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
-import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
-import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
+import { Stage, servicesOf, type VirtualTopic } from '../../support/stage.ts'
 
 export const transactionalId = 'billing'
 const cpu = createNodeCpu()
-
-export const servicesOf = (node: SimulatedNode): BrokerNode => node.server!.broker!
 
 export function batchOf(value: string, fields: Parameters<BatchBuilder['build']>[0]): Uint8Array {
   const builder = new BatchBuilder({ cpu, maxBytes: 1_000 })
@@ -29,7 +27,7 @@ export function batchOf(value: string, fields: Parameters<BatchBuilder['build']>
 }
 
 export class WiredTransaction {
-  readonly virtual: VirtualCluster
+  readonly stage: Stage
   readonly version: TransactionVersion
   /** A partition whose first leader is not the first coordinator. */
   orders!: VirtualTopic
@@ -38,13 +36,13 @@ export class WiredTransaction {
 
   constructor(version: TransactionVersion = 2, settings: Readonly<Record<string, number>> = {}) {
     this.version = version
-    this.virtual = new VirtualCluster({
+    this.stage = new Stage({
       seed: 1,
       nodes: 3,
       settings: { 'transaction.state.log.num.partitions': 1, ...settings },
     })
-    for (const node of this.virtual.cluster.nodes) node.start()
-    onTestFinished(() => expect([...this.virtual.failures, ...this.virtual.logged]).toEqual([]))
+    for (const node of this.stage.nodes) node.start()
+    onTestFinished(() => expect(this.stage.logged).toEqual([]))
   }
 
   async start(transactionTimeoutMs = 60_000): Promise<this> {
@@ -55,14 +53,12 @@ export class WiredTransaction {
 
   /** Creates the topics, but no transactional id. */
   async startCluster(): Promise<this> {
-    const { virtual } = this
-    await virtual.untilAllReady()
-    this.orders = await VirtualTopic.create(virtual, { name: 'orders', partitions: 2 })
-    await virtual.done(
-      servicesOf(virtual.cluster.node(1)).transactions.find(transactionalId, { create: true }),
-    )
-    await virtual.pass(200)
-    this.store = await VirtualTopic.find(virtual, TRANSACTIONS_TOPIC)
+    const { stage } = this
+    await stage.untilAllReady()
+    this.orders = await stage.createTopic({ name: 'orders', partitions: 2 })
+    await stage.done(servicesOf(stage.node(1)).transactions.find(transactionalId, { create: true }))
+    await stage.pass(200)
+    this.store = await stage.findTopic(TRANSACTIONS_TOPIC)
     if (this.orders.leaders[0] === this.coordinatorNode) this.orders.partition = 1
     return this
   }
@@ -99,12 +95,12 @@ export class WiredTransaction {
     }
     this.producer = {
       transactionalId: request.transactionalId,
-      ...(await this.virtual.done(this.coordinator.initProducer(request))),
+      ...(await this.stage.done(this.coordinator.initProducer(request))),
     }
   }
 
   add(): Promise<void> {
-    return this.virtual.done(this.coordinator.addPartitions({ ...this.producer, partitions: [this.target] }))
+    return this.stage.done(this.coordinator.addPartitions({ ...this.producer, partitions: [this.target] }))
   }
 
   /** Resolves to `stored` or the error. Time stands still. */
@@ -131,7 +127,7 @@ export class WiredTransaction {
   }
 
   write(...args: Parameters<WiredTransaction['send']>): Promise<string> {
-    return this.virtual.done(this.send(...args))
+    return this.stage.done(this.send(...args))
   }
 
   async begin(value: string, baseSequence = 0): Promise<void> {
@@ -142,17 +138,17 @@ export class WiredTransaction {
   async end(commit: boolean, producer = this.producer): Promise<void> {
     this.producer = {
       ...producer,
-      ...(await this.virtual.done(this.coordinator.end({ ...producer, commit, version: this.version }))),
+      ...(await this.stage.done(this.coordinator.end({ ...producer, commit, version: this.version }))),
     }
   }
 
   async state(): Promise<string> {
-    return (await this.virtual.done(this.coordinator.describe(transactionalId))).state
+    return (await this.stage.done(this.coordinator.describe(transactionalId))).state
   }
 
   async untilComplete(limitMs?: number): Promise<string> {
     await this.state()
-    await this.virtual.until(() => [...this.coordinator.openTransactions()].length === 0, limitMs)
+    await this.stage.until(() => [...this.coordinator.openTransactions()].length === 0, limitMs)
     return await this.state()
   }
 
@@ -161,8 +157,8 @@ export class WiredTransaction {
   ): Promise<SimulatedNode> {
     const old = this.coordinatorNode
     fault(old)
-    await this.virtual.until(() => (this.store.leaders[0] ?? old) !== old)
-    await this.virtual.pass(300)
+    await this.stage.until(() => (this.store.leaders[0] ?? old) !== old)
+    await this.stage.pass(300)
     return old
   }
 
@@ -175,7 +171,7 @@ export class WiredTransaction {
       atLeastOneBatch: true,
     })
     const entries: string[] = []
-    for (const bytes of (await this.virtual.done(Promise.resolve(read))).batches)
+    for (const bytes of (await this.stage.done(Promise.resolve(read))).batches)
       forEachBatch(bytes, (position, sizeBytes) => {
         const marker = readMarker(bytes, position)
         if (marker !== null) entries.push(marker.commit ? 'COMMIT' : 'ABORT')

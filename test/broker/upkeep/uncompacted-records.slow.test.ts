@@ -6,7 +6,7 @@ import { startCluster } from '../../../src/testing/index.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { cancel, timerBatch } from '../../core/timers/timer-batches.ts'
 import { filesContaining } from '../../io/storage/file-search.ts'
-import { TimerStage } from '../timers/timer-stage.ts'
+import { WiredTimers } from '../timers/wired-timers.ts'
 
 const MINUTE_MS = 60_000
 
@@ -43,26 +43,26 @@ describe('a replaced record of an internal topic', () => {
     'a cancelled timer whose producer stamps it with %s -> counts until it is compacted',
     async (_, aheadMs) => {
       const settings = { 'log.cleaner.erase.max.lag.ms': 30 * MINUTE_MS }
-      const stage = await new TimerStage({ settings }).start()
-      const { virtual, store } = stage
+      const wired = await new WiredTimers({ settings }).start()
+      const { stage, store } = wired
       const produce = (timer: Parameters<typeof timerBatch>[0][number]) =>
-        virtual.done(stage.produce(timerBatch([timer], stage.nowMs + aheadMs)))
+        stage.done(wired.produce(timerBatch([timer], wired.nowMs + aheadMs)))
       const ask = (node: SimulatedNode, untilMs: number) =>
-        virtual.done(mayHaveReplacedRecords(store.replicaOn(node)!, untilMs))
+        stage.done(mayHaveReplacedRecords(store.replicaOn(node)!, untilMs))
       const askAll = async (untilMs: number) => {
         const answers: boolean[] = []
-        for (const node of virtual.cluster.nodes) answers.push(await ask(node, untilMs))
+        for (const node of stage.nodes) answers.push(await ask(node, untilMs))
         return answers
       }
-      const startMs = stage.nowMs
-      await virtual.pass(2_000)
+      const startMs = wired.nowMs
+      await stage.pass(2_000)
       await produce({ id: 'a', delay: '1d' })
       await produce(cancel('a'))
-      await virtual.pass(2_000)
-      const untilMs = stage.nowMs
+      await stage.pass(2_000)
+      const untilMs = wired.nowMs
       expect(await askAll(startMs)).toEqual([false, false, false])
       expect(await askAll(untilMs)).toEqual([true, true, true])
-      await virtual.pass(21 * MINUTE_MS)
+      await stage.pass(21 * MINUTE_MS)
       expect(await askAll(untilMs)).toEqual([false, false, false])
       await produce({ id: 'b', delay: '1d' })
       expect(await askAll(untilMs)).toEqual([false, false, false])
@@ -70,13 +70,13 @@ describe('a replaced record of an internal topic', () => {
   )
 
   it('a follower with a clean log does not hear from its leader -> it may lack a tombstone', async () => {
-    const stage = await new TimerStage().start()
-    const { virtual, store, leader } = stage
-    const follower = virtual.cluster.nodes.find((node) => node !== leader)!
-    await virtual.pass(2_000)
-    expect(await mayHaveReplacedRecords(store.replicaOn(follower)!, stage.nowMs)).toBe(false)
-    for (const node of virtual.cluster.nodes) if (node !== follower) node.pause()
-    await virtual.pass(MINUTE_MS)
-    expect(await mayHaveReplacedRecords(store.replicaOn(follower)!, stage.nowMs)).toBe(true)
+    const wired = await new WiredTimers().start()
+    const { stage, store, leader } = wired
+    const follower = stage.nodes.find((node) => node !== leader)!
+    await stage.pass(2_000)
+    expect(await mayHaveReplacedRecords(store.replicaOn(follower)!, wired.nowMs)).toBe(false)
+    for (const node of stage.nodes) if (node !== follower) node.pause()
+    await stage.pass(MINUTE_MS)
+    expect(await mayHaveReplacedRecords(store.replicaOn(follower)!, wired.nowMs)).toBe(true)
   })
 })

@@ -1,11 +1,12 @@
 // Every admin method with a signal, against whole nodes on virtual time.
+
 import { getEventListeners } from 'node:events'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { Admin } from '../../../src/client/admin/admin.ts'
 import { Connections } from '../../../src/client/cluster/connections.ts'
 import { text } from '../../../src/index.ts'
 import { Connection } from '../../../src/io/net/connection.ts'
-import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
+import { type Stage, startStage } from '../../support/stage.ts'
 import { watch } from '../harness.ts'
 import { CHANGES, methodsOf, READS } from './admin-methods.ts'
 
@@ -13,40 +14,38 @@ const CALLS = Object.entries({ ...READS, ...CHANGES })
 const REASON = new Error('the user left')
 const REQUESTS_PER_CALL_MAX = 30
 
-let virtual: VirtualCluster
+let stage: Stage
 let admin: Admin
 /** The names of the requests that the client has sent. */
 let sent: string[]
 let onSent: () => void
 
 beforeEach(async () => {
-  virtual = new VirtualCluster({
+  stage = await startStage({
     seed: 1,
     nodes: 3,
     settings: { 'offsets.topic.num.partitions': 1, 'transaction.state.log.num.partitions': 1 },
   })
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
   onSent = () => {}
   sent = []
   recordRequests()
-  const { client } = virtual.cluster.client()
+  const client = stage.newClient()
   admin = client.admin
-  for (const name of ['t', 'old']) await virtual.done(admin.createTopic({ name, partitions: 2 }))
-  await virtual.done(admin.groups.reset({ group: 'g', to: 'end', topics: ['t'] }))
-  await virtual.done(admin.queues.reset({ queue: 'q', to: 'end', topics: ['t'] }))
+  for (const name of ['t', 'old']) await stage.done(admin.createTopic({ name, partitions: 2 }))
+  await stage.done(admin.groups.reset({ group: 'g', to: 'end', topics: ['t'] }))
+  await stage.done(admin.queues.reset({ queue: 'q', to: 'end', topics: ['t'] }))
   // A purge sends nothing for an empty partition.
-  const sender = virtual.cluster.client().client
-  await virtual.done(sender.topic('t', { value: text() }).send('job'))
-  await virtual.done(sender.close())
+  const sender = stage.newClient()
+  await stage.done(sender.topic('t', { value: text() }).send('job'))
+  await stage.done(sender.close())
   const offsets = [{ topic: 't', partition: 0, offset: 0 }]
-  await virtual.done(client.transaction((tx) => tx.commitOffsets('g', offsets), { transactionalId: 'x' }))
+  await stage.done(client.transaction((tx) => tx.commitOffsets('g', offsets), { transactionalId: 'x' }))
   sent = []
 })
 
 afterEach(() => {
   vi.restoreAllMocks()
-  expect([...virtual.failures, ...virtual.logged]).toEqual([])
+  expect([...stage.failures, ...stage.logged]).toEqual([])
 })
 
 /** Nodes send requests too; the client's connections are those that its pool hands out. */
@@ -88,7 +87,7 @@ describe('admin calls with a signal', () => {
         'option "signal" must be an AbortSignal',
       )
     }
-    await virtual.pass(1_000)
+    await stage.pass(1_000)
     expect(sent).toEqual([])
   })
 
@@ -101,22 +100,21 @@ describe('admin calls with a signal', () => {
   })
 
   it('aborted while the cluster is down -> definite, and not sent when it is back', async () => {
-    for (const node of virtual.cluster.nodes) node.kill()
-    await virtual.pass(100)
+    for (const node of stage.nodes) node.kill()
+    await stage.pass(100)
     const controller = new AbortController()
     const calls = CALLS.map(([, call]) => watch(call(admin, { signal: controller.signal })))
-    await virtual.pass(1_000)
+    await stage.pass(1_000)
     expect(getEventListeners(controller.signal, 'abort')).toHaveLength(1)
     controller.abort(REASON)
-    await virtual.pass(1)
+    await stage.pass(1)
     expect(calls.map(({ error }, i) => [CALLS[i]![0], error?.code, error?.definite])).toEqual(
       CALLS.map(([name]) => [name, 'ABORTED', true]),
     )
-    for (const node of virtual.cluster.nodes) node.start()
-    await virtual.untilAllReady()
-    await virtual.pass(5_000)
+    await stage.start()
+    await stage.pass(5_000)
     expect(sent).toEqual([])
-    expect((await virtual.done(admin.listTopics())).map(({ name }) => name)).toEqual(['old', 't'])
+    expect((await stage.done(admin.listTopics())).map(({ name }) => name)).toEqual(['old', 't'])
   })
 
   it('aborted after any request -> ends at once, sends no more, and is definite unless it sent a change', async () => {
@@ -132,13 +130,13 @@ describe('admin calls with a signal', () => {
           if (sent.length === requests) controller.abort(REASON)
         }
         const outcome = watch(call(admin, { signal: controller.signal }))
-        await virtual.until(() => controller.signal.aborted || outcome.state !== 'pending')
-        await virtual.pass(0)
+        await stage.until(() => controller.signal.aborted || outcome.state !== 'pending')
+        await stage.pass(0)
         expect(outcome.state, where).not.toBe('pending')
         expect(getEventListeners(controller.signal, 'abort'), where).toEqual([])
         if (!controller.signal.aborted) break
         const changes = sent.filter(isChange)
-        await virtual.pass(100)
+        await stage.pass(100)
         expect(sent.length, where).toBe(requests)
         if (outcome.state === 'done') {
           expect(changes, where).not.toEqual([])
@@ -159,7 +157,7 @@ describe('admin calls with a signal', () => {
     onSent = () => {
       if (sent.at(-1) === 'cluster-metadata') controller.abort()
     }
-    const created = await virtual.done(admin.createTopic({ name: 'new', signal: controller.signal }))
+    const created = await stage.done(admin.createTopic({ name: 'new', signal: controller.signal }))
     expect([created.partitions, sent]).toEqual([1, ['create-topic', 'cluster-metadata']])
   })
 
@@ -169,7 +167,7 @@ describe('admin calls with a signal', () => {
       if (sent.length === 2) controller.abort()
     }
     await expect(
-      virtual.done(admin.brokers.drain({ broker: 3, signal: controller.signal })),
+      stage.done(admin.brokers.drain({ broker: 3, signal: controller.signal })),
     ).rejects.toMatchObject({
       code: 'ABORTED',
       definite: false,

@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished } from 'vitest'
 import type { NewAcl } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
-import { errorOf } from '../groups/stage.ts'
+import { errorOf } from '../../support/promises.ts'
 import { holdTransaction, withLostMarkers } from './held-transaction.ts'
 
 it('admin.transactions: ACLs hide ids and topics -> left out before the limit, and never taken for hanging', async () => {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { Client } from '../../../src/index.ts'
 import { type Simulation, simulate } from '../../../src/testing/index.ts'
+import { errorOf } from '../../support/promises.ts'
 import { recordsOf, valuesOf } from '../dead-letters/letters.ts'
-import { errorOf } from '../groups/stage.ts'
 import { holdTransaction } from './held-transaction.ts'
 
 function scenario(

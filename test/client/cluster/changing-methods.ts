@@ -3,25 +3,25 @@
 
 import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import type { Client, Topic } from '../../../src/index.ts'
-import type { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
 import { waitingOn } from '../../support/cluster-wait.ts'
+import type { Stage } from '../../support/stage.ts'
 import { OUTDATED_PLAN } from '../admin/admin-methods.ts'
 import { holdTransaction, withLostMarkers } from '../admin/held-transaction.ts'
 import { BILLING, DLQ, letter, RETRY, sendAll } from '../dead-letters/letters.ts'
 
-export interface Stage {
+export interface Scene {
   /** The client that loses a response. */
   readonly client: Client
   readonly admin: Client['admin']
   /** A client with a healthy network, to prepare the change. */
   readonly other: Client
-  readonly virtual: VirtualCluster
+  readonly stage: Stage
 }
 
 type Row = readonly [
   method: string,
   api: string,
-  call: (stage: Stage) => Promise<unknown>,
+  call: (scene: Scene) => Promise<unknown>,
   nthRequest?: number,
 ]
 
@@ -124,11 +124,11 @@ export const CHANGING_METHODS: readonly Row[] = [
     'admin.reassignPartitions',
     'alter-partition-reassignments',
     // The retry of a cancellation is refused in the result.
-    async ({ admin, other, virtual }) => {
+    async ({ admin, other, stage }) => {
       await other.admin.brokers.drain({ broker: 4 })
-      await pollInVirtualTime(virtual, async () => (await other.admin.listReassignments()).length === 0)
+      await pollInVirtualTime(stage, async () => (await other.admin.listReassignments()).length === 0)
       await other.admin.brokers.uncordon({ broker: 4 })
-      virtual.cluster.nodes[3]!.kill()
+      stage.nodes[3]!.kill()
       throwFirstError(
         await other.admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [1, 2, 4] }]),
       )
@@ -138,8 +138,8 @@ export const CHANGING_METHODS: readonly Row[] = [
   [
     'admin.brokers.unregister',
     'unregister-broker',
-    async ({ admin, other, virtual }) => {
-      await pollInVirtualTime(virtual, async () => (await other.admin.brokers.list())[3]!.isFenced)
+    async ({ admin, other, stage }) => {
+      await pollInVirtualTime(stage, async () => (await other.admin.brokers.list())[3]!.isFenced)
       await admin.brokers.unregister({ broker: 4, ...timeout })
     },
   ],
@@ -271,13 +271,13 @@ export const CHANGING_METHODS: readonly Row[] = [
   [
     'admin.transactions.abortHanging',
     'abort-transaction',
-    async ({ admin, other, virtual }) => {
+    async ({ admin, other, stage }) => {
       const commit = await holdTransaction(other, 'hanging', [record])
       const { leader, lastStableOffset } = (await admin.describeTopic('t')).partitions[0]!
-      await withLostMarkers(virtual.cluster.nodes[leader! - 1]!.server!.broker!, async () => {
+      await withLostMarkers(stage.nodes[leader! - 1]!.server!.broker!, async () => {
         await commit()
         await pollInVirtualTime(
-          virtual,
+          stage,
           async () => (await admin.transactions.list()).transactions.length === 0,
         )
       })
@@ -342,25 +342,22 @@ export const CHANGING_METHODS: readonly Row[] = [
   [
     'admin.standbys.promote',
     'change-standby',
-    async ({ admin, other, virtual }) => {
+    async ({ admin, other, stage }) => {
       await other.admin.standbys.add({ nodeId: 4 })
-      virtual.cluster.node(4).wipeDisk()
-      virtual.cluster.node(4).start()
-      await pollInVirtualTime(
-        virtual,
-        async () => (await other.admin.standbys.list())[0]!.state === 'running',
-      )
+      stage.node(4).wipeDisk()
+      stage.node(4).start()
+      await pollInVirtualTime(stage, async () => (await other.admin.standbys.list())[0]!.state === 'running')
       await admin.standbys.promote({ nodeId: 4, ...timeout })
     },
   ],
 ]
 
-async function lastReplica(admin: Stage['admin']): Promise<Parameters<Stage['admin']['demoteReplica']>[0]> {
+async function lastReplica(admin: Scene['admin']): Promise<Parameters<Scene['admin']['demoteReplica']>[0]> {
   const { replicas } = (await admin.describeTopic('t')).partitions[0]!
   return { topic: 't', partition: 0, broker: replicas.at(-1)!, ...timeout }
 }
 
-function pollInVirtualTime({ cluster }: VirtualCluster, holds: () => Promise<boolean>): Promise<void> {
+function pollInVirtualTime({ cluster }: Stage, holds: () => Promise<boolean>): Promise<void> {
   return waitingOn(() => cluster.clients[0]!, { pollMs: 100 })(String(holds), holds)
 }
 

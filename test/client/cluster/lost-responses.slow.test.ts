@@ -1,4 +1,5 @@
 // The network fails after the cluster has applied a change. No method may then report an error without effect.
+
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { PolledCalls } from '../../../src/broker/feature/polled-calls.ts'
 import { GroupCoordinator } from '../../../src/broker/groups/group-coordinator.ts'
@@ -12,9 +13,9 @@ import { transferController } from '../../../src/formats/protocol/quorum-admin.t
 import { APIS } from '../../../src/formats/protocol/wire/api-table.ts'
 import { Connection } from '../../../src/io/net/connection.ts'
 import { toVltavaError, VltavaError } from '../../../src/model/errors.ts'
-import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
+import { startStage } from '../../support/stage.ts'
 import { CHANGES } from '../admin/admin-methods.ts'
-import { CHANGING_METHODS, type Stage, TIMEOUT_MS } from './changing-methods.ts'
+import { CHANGING_METHODS, type Scene, TIMEOUT_MS } from './changing-methods.ts'
 
 /** Their effect is not what a method was called for, or no caller awaits them. */
 const BACKGROUND_APIS = [
@@ -55,8 +56,8 @@ afterEach(() => {
   vi.restoreAllMocks()
 })
 
-async function startCluster(): Promise<Pick<Stage, 'virtual' | 'other'>> {
-  const virtual = new VirtualCluster({
+async function startCluster(): Promise<Pick<Scene, 'stage' | 'other'>> {
+  const stage = await startStage({
     seed: 1,
     nodes: 4,
     voters: 3,
@@ -67,23 +68,21 @@ async function startCluster(): Promise<Pick<Stage, 'virtual' | 'other'>> {
       'remote.storage.url': 'memory://store',
     },
   })
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  return { virtual, other: virtual.cluster.client().client }
+  return { stage, other: stage.newClient() }
 }
 
 /** Makes a call with a new client, whose connections break when a broker has accepted a request of this API. */
 async function callWithFault(
-  { virtual, other }: Pick<Stage, 'virtual' | 'other'>,
+  { stage, other }: Pick<Scene, 'stage' | 'other'>,
   {
     api,
     nthRequest = 1,
     losesResponse,
     staysDown,
   }: Fault & { readonly api: string; readonly nthRequest?: number | undefined },
-  call: (stage: Stage) => Promise<unknown>,
+  call: (scene: Scene) => Promise<unknown>,
 ): Promise<{ readonly wasAccepted: boolean; readonly error: VltavaError | null }> {
-  const { network, cluster } = virtual
+  const { network, cluster } = stage
   const options = { clientId: CLIENT_ID, requestTimeoutMs: TIMEOUT_MS, connectTimeoutMs: 200 }
   const { client, name } = cluster.client({ options })
   const request = Reflect.get(Connection.prototype, 'request')
@@ -103,12 +102,12 @@ async function callWithFault(
     if (losesResponse) throw new VltavaError('CONNECTION_LOST')
     return response
   })
-  const error = await virtual.done(
-    call({ client, admin: client.admin, other, virtual }).then(() => null, toVltavaError),
+  const error = await stage.done(
+    call({ client, admin: client.admin, other, stage }).then(() => null, toVltavaError),
   )
   vi.restoreAllMocks()
   network.heal()
-  await virtual.done(client.close())
+  await stage.done(client.close())
   return { wasAccepted: accepted >= nthRequest, error }
 }
 
@@ -138,9 +137,9 @@ describe('a change that the cluster has applied', () => {
     ['its response is lost, and the network stays down', { losesResponse: true, staysDown: true }],
     ['the network goes down after its response', { losesResponse: false, staysDown: true }],
   ])('CHK-0: %s -> no method reports a definite error', async (_name, fault) => {
-    const stage = await startCluster()
+    const scene = await startCluster()
     for (const [method, api, call, nthRequest] of CHANGING_METHODS) {
-      const { wasAccepted, error } = await callWithFault(stage, { api, nthRequest, ...fault }, call).catch(
+      const { wasAccepted, error } = await callWithFault(scene, { api, nthRequest, ...fault }, call).catch(
         (cause: unknown) => {
           throw new Error(`${method} did not end`, { cause })
         },
@@ -149,20 +148,20 @@ describe('a change that the cluster has applied', () => {
       expect.soft(wasAccepted, where).toBe(true)
       if (error !== null || (fault.losesResponse && fault.staysDown))
         expect.soft(error?.definite, where).toBe(false)
-      await stage.virtual.pass(300)
+      await scene.stage.pass(300)
     }
-    expect([...stage.virtual.failures, ...stage.virtual.logged]).toEqual([])
+    expect([...scene.stage.failures, ...scene.stage.logged]).toEqual([])
   })
 })
 
 describe('a refusal after a change has begun', () => {
   it('an offset commit loses its response, and its retry is refused -> not definite', async () => {
-    const stage = await startCluster()
-    const { virtual, other } = stage
-    await virtual.done(other.admin.createTopic({ name: 't' }))
-    await virtual.done(other.producer().send({ topic: 't', value: 'a' }))
+    const scene = await startCluster()
+    const { stage, other } = scene
+    await stage.done(other.admin.createTopic({ name: 't' }))
+    await stage.done(other.producer().send({ topic: 't', value: 'a' }))
     const fault = { api: 'commit-positions', losesResponse: true, staysDown: false }
-    const { error } = await callWithFault(stage, fault, async ({ client }) => {
+    const { error } = await callWithFault(scene, fault, async ({ client }) => {
       const consumer = client.consumer({ group: 'c', topics: ['t'], from: 'beginning', autoCommit: false })
       for await (const _record of consumer) {
         vi.spyOn(GroupCoordinator.prototype, 'commit')
@@ -175,15 +174,15 @@ describe('a refusal after a change has begun', () => {
   })
 
   it('an offset commit is refused -> definite only if no partition can have been committed', async () => {
-    const { virtual, other } = await startCluster()
-    await virtual.done(other.admin.createTopic({ name: 't', partitions: 2 }))
+    const { stage, other } = await startCluster()
+    await stage.done(other.admin.createTopic({ name: 't', partitions: 2 }))
     for (const partition of [0, 1])
-      await virtual.done(other.producer().send({ topic: 't', partition, value: 'a' }))
+      await stage.done(other.producer().send({ topic: 't', partition, value: 'a' }))
     const consumer = other.consumer({ group: 'c', topics: ['t'], from: 'beginning', autoCommit: false })
-    await virtual.done(consumer.ready())
+    await stage.done(consumer.ready())
     const commitAt = (...offsets: readonly number[]): Promise<VltavaError | null> => {
       for (const [partition, offset] of offsets.entries()) consumer.seek({ topic: 't', partition }, offset)
-      return virtual.done(consumer.commit().then(() => null, toVltavaError))
+      return stage.done(consumer.commit().then(() => null, toVltavaError))
     }
     expect.soft(await commitAt(9, 9)).toMatchObject({ code: 'OFFSET_OUT_OF_RANGE', definite: true })
     expect.soft(await commitAt(9, 1)).toMatchObject({ code: 'OFFSET_OUT_OF_RANGE', definite: false })
@@ -192,7 +191,7 @@ describe('a refusal after a change has begun', () => {
   })
 
   it('a poll for a restore is refused -> definite only if it was the first, or the restore itself is refused', async () => {
-    const { virtual, other } = await startCluster()
+    const { stage, other } = await startCluster()
     const poll = vi.spyOn(PolledCalls.prototype, 'poll')
     for (const [isFirst, code, definite] of [
       [true, 'CLUSTER_AUTHORIZATION_FAILED', true],
@@ -202,16 +201,16 @@ describe('a refusal after a change has begun', () => {
     ] as const) {
       if (!isFirst) poll.mockResolvedValueOnce(null)
       poll.mockRejectedValueOnce(new VltavaError(code))
-      const error = await virtual.done(other.admin.restores.start().catch(toVltavaError))
+      const error = await stage.done(other.admin.restores.start().catch(toVltavaError))
       expect.soft(error).toMatchObject({ code, definite })
     }
   })
 
   it('the controller stops during its transfer -> not definite', async () => {
-    const { virtual } = await startCluster()
-    const { cluster } = virtual
+    const { stage } = await startCluster()
+    const { cluster } = stage
     // A transfer needs a target that has responded since the election.
-    await virtual.pass(2_000)
+    await stage.pass(2_000)
     const leaderId = cluster.node(1).server!.controller!.controllerId!
     const nodeId = leaderId === 1 ? 2 : 1
     const { peers } = cluster.node(4).server!.broker!
@@ -220,9 +219,9 @@ describe('a refusal after a change has begun', () => {
     const result = peers
       .toBroker(leaderId, transferController, { nodeId, ...timeout }, timeout)
       .catch(toVltavaError)
-    await virtual.pass(50)
-    await virtual.done(cluster.node(leaderId).server!.controller!.stop())
-    expect(await virtual.done(result)).toMatchObject({
+    await stage.pass(50)
+    await stage.done(cluster.node(leaderId).server!.controller!.stop())
+    expect(await stage.done(result)).toMatchObject({
       message: expect.stringContaining('stopping'),
       definite: false,
     })
@@ -231,10 +230,10 @@ describe('a refusal after a change has begun', () => {
 
 describe('a call that has changed nothing', () => {
   it('a refusal, a lost lookup or a lost validation -> definite', async () => {
-    const stage = await startCluster()
-    await stage.virtual.done(stage.other.admin.createTopic({ name: 't' }))
+    const scene = await startCluster()
+    await scene.stage.done(scene.other.admin.createTopic({ name: 't' }))
     const target = { topic: 't', timeoutMs: TIMEOUT_MS }
-    const calls: readonly (readonly [string, string, (stage: Stage) => Promise<unknown>])[] = [
+    const calls: readonly (readonly [string, string, (scene: Scene) => Promise<unknown>])[] = [
       ['none', 'TOPIC_ALREADY_EXISTS', ({ admin }) => admin.createTopic({ name: 't' })],
       [
         'none',
@@ -253,7 +252,7 @@ describe('a call that has changed nothing', () => {
       ],
     ]
     for (const [api, code, call] of calls) {
-      const { error } = await callWithFault(stage, { api, losesResponse: true, staysDown: true }, call)
+      const { error } = await callWithFault(scene, { api, losesResponse: true, staysDown: true }, call)
       expect(error).toMatchObject({ code, definite: true })
     }
   })

@@ -5,7 +5,7 @@ import { createClient, text } from '../../../src/client/node.ts'
 import { createReader } from '../../../src/client/reader.ts'
 import { WsTransport } from '../../../src/io/net/node/ws-transport.ts'
 import { startCluster } from '../../../src/testing/index.ts'
-import { toArray } from '../typed/stage.ts'
+import { toArray } from '../../support/promises.ts'
 
 const PROXY = 'wss://127.0.0.1:1'
 

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { ConsumerIterator } from '../../../src/client/consumer/record-delivery.ts'
+import { nextTurn } from '../../support/promises.ts'
 
 /** An iterator over what a test puts in. */
 function setUp() {
@@ -21,8 +22,6 @@ function setUp() {
   return { iterator, ready, waits, ends: () => ends }
 }
 
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
-
 describe('reading iterator', () => {
   it('an item is at hand: no waiting', async () => {
     const { iterator, ready, waits } = setUp()
@@ -37,13 +36,13 @@ describe('reading iterator', () => {
   it('calls that overlap: served one after the other, in their order', async () => {
     const { iterator, ready, waits } = setUp()
     const results = [iterator.next(), iterator.next(), iterator.next()]
-    await turn()
+    await nextTurn()
     expect(waits.length).toBe(1)
     ready.push(99)
     waits[0]!.resolve(1)
-    await turn()
+    await nextTurn()
     waits[1]!.resolve(2)
-    await turn()
+    await nextTurn()
     waits[2]!.resolve(3)
     expect((await Promise.all(results)).map(({ value }) => value)).toEqual([1, 2, 3])
     expect((await iterator.next()).value).toBe(99)
@@ -52,7 +51,7 @@ describe('reading iterator', () => {
   it('the end: told once, and stays the end', async () => {
     const { iterator, ready, waits, ends } = setUp()
     const last = iterator.next()
-    await turn()
+    await nextTurn()
     waits[0]!.resolve(null)
     expect(await last).toEqual({ value: undefined, done: true })
     ready.push(5)
@@ -63,7 +62,7 @@ describe('reading iterator', () => {
     const { iterator, waits, ends } = setUp()
     const results = [iterator.next(), iterator.next()]
     const failed = expect(results[0]).rejects.toThrowError('broken')
-    await turn()
+    await nextTurn()
     waits[0]!.reject(new Error('broken'))
     await failed
     expect([(await results[1])!.done, ends()]).toEqual([true, 1])
@@ -73,7 +72,7 @@ describe('reading iterator', () => {
     const { iterator, waits, ends } = setUp()
     const next = iterator.next()
     const left = iterator.return()
-    await turn()
+    await nextTurn()
     expect(ends()).toBe(0)
     waits[0]!.resolve(7)
     expect([(await next).value, (await left).done, ends()]).toEqual([7, true, 1])

@@ -3,36 +3,36 @@ import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { findErasures } from '../../../src/formats/protocol/keys/erasure-apis.ts'
 import { PermanentError, text, VltavaError } from '../../../src/index.ts'
-import { tap } from '../keys/stage.ts'
+import { tap } from '../keys/scene.ts'
 import { startLetters } from './erasure-stage.ts'
 import { letter, sendAll } from './letters.ts'
 
 const G = { topic: 't', group: 'g' } as const
-type Stage = Awaited<ReturnType<typeof startLetters>>
+type Scene = Awaited<ReturnType<typeof startLetters>>
 
 /** Letters of ada and bob, and no worker. */
-async function startWithLetters(options: Parameters<typeof startLetters>[0] = {}): Promise<Stage> {
-  const stage = await startLetters(options)
-  await stage.fail(['ada', 'bob'])
-  await stage.worker!.close()
-  return stage
+async function startWithLetters(options: Parameters<typeof startLetters>[0] = {}): Promise<Scene> {
+  const scene = await startLetters(options)
+  await scene.fail(['ada', 'bob'])
+  await scene.worker!.close()
+  return scene
 }
 
-async function listedValues({ client }: Stage, options = {}): Promise<string[]> {
+async function listedValues({ client }: Scene, options = {}): Promise<string[]> {
   const { letters } = await client.deadLetters.list({ ...G, ...options })
   return letters.map(({ value }) => new TextDecoder().decode(value ?? undefined))
 }
 
-const hasPendingProblem = async ({ client }: Stage): Promise<boolean> =>
+const hasPendingProblem = async ({ client }: Scene): Promise<boolean> =>
   (await client.admin.cluster.health()).notices.some(({ code }) => code === 'dead-letters-pending')
 
 describe('an erased dead letter', () => {
   it.each(['t', 'dlq.t.g'])('erased in %s -> it is not listed, counted or replayed', async (name) => {
-    const stage = await startWithLetters()
-    const { client, storedIn } = stage
+    const scene = await startWithLetters()
+    const { client, storedIn } = scene
     await client.admin.alterConfigs({ topic: 'dlq.t.g', set: { 'key.index': 'true' } })
     await client.topic(name, { value: text() }).erase('ada')
-    expect(await listedValues(stage, { all: true })).toEqual(['value of bob'])
+    expect(await listedValues(scene, { all: true })).toEqual(['value of bob'])
     expect(await client.deadLetters.describe(G)).toMatchObject({ pending: 1, total: 1 })
     await expect(client.deadLetters.replay({ ...G, letter: { partition: 0, offset: 0 } })).rejects.toThrow(
       'There is no dead letter',
@@ -55,12 +55,12 @@ describe('an erased dead letter', () => {
   })
 
   it('the key fails again after its erasure -> the new letter counts', async () => {
-    const stage = await startLetters()
-    await stage.fail(['ada'])
-    await stage.topic.erase('ada')
-    await stage.topic.send('later', { key: 'ada' })
-    await stage.cluster.whenIdle()
-    expect(await listedValues(stage)).toEqual(['later'])
+    const scene = await startLetters()
+    await scene.fail(['ada'])
+    await scene.topic.erase('ada')
+    await scene.topic.send('later', { key: 'ada' })
+    await scene.cluster.whenIdle()
+    expect(await listedValues(scene)).toEqual(['later'])
   })
 
   it('it has omitted its record -> a replay does not fetch that from the source', async () => {
@@ -113,18 +113,18 @@ describe('an erased dead letter', () => {
     ['in a batch of its own', false],
     ['in the batch of a skipped letter', true],
   ])('the last pending one, %s -> the health check stops reporting it', async (_, sharesBatch) => {
-    const stage = await startLetters({ worker: false })
-    const { cluster, client, topic } = stage
+    const scene = await startLetters({ worker: false })
+    const { cluster, client, topic } = scene
     await topic.send('first', { key: 'ada' })
     const letters = ['bob', 'ada'].map((key) =>
       letter('v', { deadLetterTopic: 'dlq.t.g', source: { ...G, offset: 0 }, key }),
     )
     for (const batch of sharesBatch ? [letters] : letters.map((one) => [one])) await sendAll(client, batch)
     await client.deadLetters.skip({ ...G, limit: 1 })
-    expect(await hasPendingProblem(stage)).toBe(true)
+    expect(await hasPendingProblem(scene)).toBe(true)
     await topic.erase('ada')
     await cluster.advanceTime('1d')
-    expect(await hasPendingProblem(stage)).toBe(false)
+    expect(await hasPendingProblem(scene)).toBe(false)
   })
 })
 
@@ -139,9 +139,9 @@ describe('the source of a letter', () => {
   })
 
   it('is deleted -> its letters are replayed', async () => {
-    const stage = await startWithLetters()
-    await stage.client.admin.deleteTopic('t')
-    expect(await stage.client.deadLetters.replay(G)).toMatchObject({ count: 2 })
+    const scene = await startWithLetters()
+    await scene.client.admin.deleteTopic('t')
+    expect(await scene.client.deadLetters.replay(G)).toMatchObject({ count: 2 })
   })
 
   it('is unavailable -> listing and replaying fail, and nothing is copied', async () => {
@@ -169,14 +169,14 @@ describe('the source of a letter', () => {
 })
 
 describe.each(['work', 'consume', 'consumeBatches'] as const)('a replay for %s', (method) => {
-  async function startWithReplays(): Promise<Stage> {
-    const stage = await startWithLetters({ kind: method === 'work' ? 'work' : 'consume' })
-    await stage.client.deadLetters.replay(G)
-    return stage
+  async function startWithReplays(): Promise<Scene> {
+    const scene = await startWithLetters({ kind: method === 'work' ? 'work' : 'consume' })
+    await scene.client.deadLetters.replay(G)
+    return scene
   }
 
   async function runWorker(
-    { topic }: Stage,
+    { topic }: Scene,
     handle: (key: string | null, attempt: number) => unknown,
   ): Promise<void> {
     const options = { deadLetter: true, retry: { attempts: 2, backoff: '10ms' } } as const
@@ -194,61 +194,61 @@ describe.each(['work', 'consume', 'consumeBatches'] as const)('a replay for %s',
   }
 
   it('erased before its delivery -> the handler gets only the others', async () => {
-    const stage = await startWithReplays()
-    await stage.topic.erase('ada')
+    const scene = await startWithReplays()
+    await scene.topic.erase('ada')
     const handled: unknown[] = []
-    await runWorker(stage, (key) => handled.push(key))
-    await stage.cluster.whenIdle()
+    await runWorker(scene, (key) => handled.push(key))
+    await scene.cluster.whenIdle()
     expect(handled).toEqual(['bob'])
   })
 
   it('erased between two attempts -> it gets no second attempt, and no new letter', async () => {
-    const stage = await startWithReplays()
+    const scene = await startWithReplays()
     const handled: unknown[] = []
     const bobHandled = deferred<void>()
-    await runWorker(stage, async (key) => {
+    await runWorker(scene, async (key) => {
       handled.push(key)
       if (key === 'bob') return bobHandled.resolve()
-      await stage.topic.erase('ada')
+      await scene.topic.erase('ada')
       throw new Error('again')
     })
     await bobHandled.promise
-    await stage.cluster.advanceTime('5s')
+    await scene.cluster.advanceTime('5s')
     expect(handled.map(String).sort()).toEqual(['ada', 'bob'])
-    expect((await stage.client.read({ topic: 'dlq.t.g', partition: 0, from: 0 })).nextOffset).toBe(2)
+    expect((await scene.client.read({ topic: 'dlq.t.g', partition: 0, from: 0 })).nextOffset).toBe(2)
   })
 
   it('erased and deleted with its marker during the last attempt -> no new letter of that key', async () => {
-    const stage = await startWithReplays()
+    const scene = await startWithReplays()
     const removed = deferred<void>()
-    await runWorker(stage, async (key) => {
+    await runWorker(scene, async (key) => {
       if (key === 'ada') {
-        await stage.topic.erase('ada')
-        await stage.client.admin
+        await scene.topic.erase('ada')
+        await scene.client.admin
           .deleteRecords({ topic: 't', partition: 0, before: 'end' })
           .then(() => removed.resolve(), removed.reject)
       }
       throw new PermanentError('again')
     })
     await removed.promise
-    await stage.cluster.advanceTime('5s')
-    expect(await stage.storedIn('dlq.t.g')).toEqual(['value of bob', 'value of bob'])
+    await scene.cluster.advanceTime('5s')
+    expect(await scene.storedIn('dlq.t.g')).toEqual(['value of bob', 'value of bob'])
   })
 
   it('its source cannot be checked for a while -> it waits, and loses no attempt', async () => {
-    const stage = await startWithReplays()
+    const scene = await startWithReplays()
     const refuse = () => Promise.reject(new VltavaError('INVALID_REQUEST'))
     tap(findErasures).next.push(refuse, refuse, refuse)
     const handled: unknown[] = []
     const done = deferred<void>()
-    await runWorker(stage, (key, attempt) => handled.push(`${key} ${attempt}`) === 2 && done.resolve())
+    await runWorker(scene, (key, attempt) => handled.push(`${key} ${attempt}`) === 2 && done.resolve())
     await done.promise
     expect(handled.map(String).sort()).toEqual(['ada 1', 'bob 1'])
   })
 })
 
 describe('a handler that fails after its record was erased and deleted', () => {
-  it.each<[string, (stage: Stage) => Promise<unknown>]>([
+  it.each<[string, (scene: Scene) => Promise<unknown>]>([
     [
       'with its marker',
       ({ client }) => client.admin.deleteRecords({ topic: 't', partition: 0, before: 'end' }),
@@ -262,14 +262,14 @@ describe('a handler that fails after its record was erased and deleted', () => {
       },
     ],
   ])('%s -> no dead letter', async (_, remove) => {
-    const stage = await startLetters({ worker: false })
-    const { cluster, topic, storedIn } = stage
+    const scene = await startLetters({ worker: false })
+    const { cluster, topic, storedIn } = scene
     const removed = deferred<void>()
     const worker = topic.consume(
       'g',
       async () => {
         await topic.erase('ada')
-        await remove(stage).then(() => removed.resolve(), removed.reject)
+        await remove(scene).then(() => removed.resolve(), removed.reject)
         throw new PermanentError('too late')
       },
       { deadLetter: true },

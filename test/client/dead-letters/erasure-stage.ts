@@ -1,11 +1,12 @@
 // A topic `t` with a key index, whose group `g` fails every record.
+
 import { onTestFinished } from 'vitest'
 import { PermanentError, text } from '../../../src/index.ts'
 import type { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
 import { failureHeaders } from '../../../src/model/queues/dead-letter-format.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 import { filesContaining } from '../../io/storage/file-search.ts'
-import { toArray } from '../typed/stage.ts'
+import { toArray } from '../../support/promises.ts'
 
 interface Position {
   readonly topic: string

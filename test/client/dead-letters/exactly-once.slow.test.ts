@@ -3,8 +3,8 @@ import { deferred } from '../../../src/base/async/deferred.ts'
 import type { Client } from '../../../src/index.ts'
 import { topicProgressGroup } from '../../../src/model/queues/progress-groups.ts'
 import { type Simulation, simulate } from '../../../src/testing/index.ts'
+import { errorOf } from '../../support/promises.ts'
 import { holdTransaction } from '../admin/held-transaction.ts'
-import { errorOf } from '../groups/stage.ts'
 import { BILLING, DLQ, letter, RETRY, recordsOf, sendAll, valuesOf } from './letters.ts'
 
 async function scenario(

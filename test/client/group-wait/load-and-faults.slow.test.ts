@@ -2,9 +2,10 @@ import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { WATCHES_MAX } from '../../../src/client/group-wait/group-waits.ts'
 import { simulate } from '../../../src/testing/index.ts'
-import { errorOf, never, staged } from '../groups/stage.ts'
+import { errorOf, failure, never } from '../../support/promises.ts'
+import { staged } from '../groups/stage.ts'
 import { Requests, textTopic } from '../transactions/stage.ts'
-import { AT_ONCE, countOf, failure, projector } from './stage.ts'
+import { AT_ONCE, countOf, projector } from './stage.ts'
 
 describe('waitForGroup under load', () => {
   it(

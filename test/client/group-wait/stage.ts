@@ -1,6 +1,6 @@
-import { expect } from 'vitest'
 import type { WorkerHandler, WorkerOptions } from '../../../src/index.ts'
 import type { Simulation } from '../../../src/testing/index.ts'
+import { failure } from '../../support/promises.ts'
 import { type Requests, textTopic } from '../transactions/stage.ts'
 
 /** Far below the heartbeat interval and the length of a poll, so only a notification gets a wait done in this virtual time. */
@@ -22,9 +22,5 @@ export function projector(
 
 export const countOf = ({ names }: Requests, api: string): number =>
   names.filter((name) => name === api).length
-
-export function failure(code: string, message: string | RegExp): object {
-  return { code, message: expect.stringMatching(message) as string }
-}
 
 export const timedOut = (message: string | RegExp): object => failure('REQUEST_TIMED_OUT', message)

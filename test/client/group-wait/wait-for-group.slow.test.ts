@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { text } from '../../../src/index.ts'
-import { errorOf, never, staged, work } from '../groups/stage.ts'
+import { errorOf, failure, never } from '../../support/promises.ts'
+import { staged, work } from '../groups/stage.ts'
 import { Requests, textTopic, valuesOf, withTransactions } from '../transactions/stage.ts'
-import { AT_ONCE, countOf, failure, projector, timedOut } from './stage.ts'
+import { AT_ONCE, countOf, projector, timedOut } from './stage.ts'
 
 describe('waitForGroup with receipts', () => {
   it(

@@ -1,10 +1,12 @@
 // All topics of a consumer share one fetcher, one buffer, and one fetch session per broker.
+
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { RequestOf } from '../../../src/formats/protocol/api.ts'
 import { fetch } from '../../../src/formats/protocol/fetch.ts'
 import { Connection } from '../../../src/io/net/connection.ts'
 import { FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../../src/model/limits.ts'
-import { never, ORDERS_0, type Stage, staged, work } from './stage.ts'
+import { never } from '../../support/promises.ts'
+import { ORDERS_0, type Stage, staged, work } from './stage.ts'
 
 const KIB = 1024
 const topics = ['orders', 'refunds']

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import type { GroupConsumer, VltavaError } from '../../../src/index.ts'
-import { errorOf, never, staged, work } from './stage.ts'
+import { errorOf, never } from '../../support/promises.ts'
+import { staged, work } from './stage.ts'
 
 const holds = (consumer: GroupConsumer): number => consumer.assignment().length
 

@@ -1,10 +1,12 @@
 // Random seeks, pauses, rebalances, closes and failures against a model of at-least-once delivery. The model knows only which
 // records a handler has finished, and which ones a seek was meant to skip.
+
 import { describe, expect, it } from 'vitest'
 import { type Random, seededRandom } from '../../../src/base/random.ts'
 import type { ConsumerRecord, GroupConsumer, RunOptions, VltavaError } from '../../../src/index.ts'
 import { randomChance, randomElement, randomIntBetween } from '../../../src/testing/process/random-choices.ts'
-import { errorOf, logOfWarnings, type Stage, staged, textOf } from './stage.ts'
+import { errorOf } from '../../support/promises.ts'
+import { logOfWarnings, type Stage, staged, textOf } from './stage.ts'
 
 const PARTITIONS = [0, 1]
 const RECORDS = 40

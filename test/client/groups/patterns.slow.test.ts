@@ -4,7 +4,8 @@ import { GroupCoordinator } from '../../../src/broker/groups/group-coordinator.t
 import type { GroupConsumerOptions } from '../../../src/index.ts'
 import { TOPICS_PER_GROUP_MAX } from '../../../src/model/limits.ts'
 import { simulate } from '../../../src/testing/index.ts'
-import { errorOf, logOfWarnings, ORDERS_0, type Stage, staged, work } from './stage.ts'
+import { errorOf } from '../../support/promises.ts'
+import { logOfWarnings, ORDERS_0, type Stage, staged, work } from './stage.ts'
 
 const ORDERS = /^orders/
 const POLL_INTERVAL_MS = 30_000

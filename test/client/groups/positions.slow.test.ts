@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { errorOf, never, ORDERS_0, staged, work } from './stage.ts'
+import { errorOf, never } from '../../support/promises.ts'
+import { ORDERS_0, staged, work } from './stage.ts'
 
 describe('GroupConsumer: positions', () => {
   it(

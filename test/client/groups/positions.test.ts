@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { never, staged } from './stage.ts'
+import { never } from '../../support/promises.ts'
+import { staged } from './stage.ts'
 
 describe('GroupConsumer: positions', () => {
   it(

@@ -1,8 +1,10 @@
 // The records of a batch share one delivery. These tests pin what a record then costs, and that nothing else is shared.
+
 import { promiseHooks } from 'node:v8'
 import { describe, expect, it } from 'vitest'
 import { bytes, type GroupConsumer, type HandlerContext } from '../../../src/index.ts'
-import { errorOf, never, ORDERS_0, type Stage, staged } from './stage.ts'
+import { errorOf, never } from '../../support/promises.ts'
+import { ORDERS_0, type Stage, staged } from './stage.ts'
 
 type Read = (stage: Stage, onRecord: (record: { readonly offset: number }) => unknown) => unknown
 

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { HandlerContext } from '../../../src/index.ts'
+import { never } from '../../support/promises.ts'
 import { expectTurnAfterBlocking } from './blocking-call.ts'
-import { never, staged, work } from './stage.ts'
+import { staged, work } from './stage.ts'
 
 describe('GroupConsumer: run', () => {
   it(

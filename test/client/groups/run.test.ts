@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import type { RecordHandler, Stall } from '../../../src/index.ts'
+import { never } from '../../support/promises.ts'
 import { expectTurnAfterBlocking } from './blocking-call.ts'
-import { never, ORDERS_0, staged, textOf, work } from './stage.ts'
+import { ORDERS_0, staged, textOf, work } from './stage.ts'
 
 const BROKEN = new Error('no such customer')
 const failsAtOne: RecordHandler = ({ offset }) => {

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import type { RecordHandler } from '../../../src/index.ts'
-import { never, ORDERS_0, offsetsOf, staged, work } from './stage.ts'
+import { never } from '../../support/promises.ts'
+import { ORDERS_0, offsetsOf, staged, work } from './stage.ts'
 
 const ALTERNATING = Array.from({ length: 8 }, (_, i) => (i % 2 === 0 ? 'slow' : 'quick'))
 

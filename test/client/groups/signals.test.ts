@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { AbortOptions } from '../../../src/client/common/abort.ts'
-import { errorOf, ORDERS_0, type Stage, staged } from './stage.ts'
+import { errorOf } from '../../support/promises.ts'
+import { ORDERS_0, type Stage, staged } from './stage.ts'
 
 type Call = (options: AbortOptions) => Promise<unknown>
 

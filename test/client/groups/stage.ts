@@ -1,4 +1,5 @@
 // A whole cluster on virtual time, with the topics `orders` and `refunds`, for tests of GroupConsumer.
+
 import { type Log, type LogFields, silentLog } from '../../../src/base/log.ts'
 import type {
   Client,
@@ -11,6 +12,7 @@ import type {
   VltavaError,
 } from '../../../src/index.ts'
 import { type Simulation, simulate } from '../../../src/testing/index.ts'
+import { errorOf } from '../../support/promises.ts'
 
 export const ORDERS_0 = { topic: 'orders', partition: 0 } as const
 export const BILLING = { group: 'billing', topics: ['orders'], from: 'beginning' } as const
@@ -20,15 +22,6 @@ export const placeOf = ({ topic, partition, offset }: ConsumerRecord): string =>
   `${topic}/${partition}@${offset}`
 export const offsetsOf = (done: readonly string[]): number[] =>
   done.map((place) => Number(place.split('@')[1]))
-export const never = (): Promise<never> => new Promise(() => {})
-
-/** The error of the promise; null if it resolves. */
-export function errorOf(work: Promise<unknown>): Promise<VltavaError | null> {
-  return work.then(
-    () => null,
-    (thrown: unknown) => thrown as VltavaError,
-  )
-}
 
 export function logOfWarnings(onWarning: (event: string, fields: LogFields) => void): Log {
   const log: Log = { ...silentLog, warn: (event, fields = {}) => onWarning(event, fields), child: () => log }

@@ -2,7 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { formatToken, parseToken } from '../../../src/client/common/token.ts'
 import { type GroupConsumerOptions, resolveGroupOptions } from '../../../src/client/groups/group-options.ts'
-import { BILLING, errorOf, ORDERS_0, placeOf, staged, work } from './stage.ts'
+import { errorOf } from '../../support/promises.ts'
+import { BILLING, ORDERS_0, placeOf, staged, work } from './stage.ts'
 
 const topics = ['orders', 'refunds']
 const KIB = 1024

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { findErasures } from '../../../src/formats/protocol/keys/erasure-apis.ts'
 import { PermanentError, text, VltavaError } from '../../../src/index.ts'
-import { tap } from '../keys/stage.ts'
+import { tap } from '../keys/scene.ts'
 import { run } from './stage.ts'
 
 type World = Parameters<Parameters<typeof run>[0]>[0]

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { PASSWORD } from '../../security/acl/ruled-cluster.ts'
-import { errorOf } from '../groups/stage.ts'
+import { errorOf } from '../../support/promises.ts'
 import { open, queue, run, unique } from './stage.ts'
 
 describe('a queue without workers', () => {

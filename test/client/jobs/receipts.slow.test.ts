@@ -2,9 +2,9 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { ResultWriter } from '../../../src/client/typed/workers/job-result-writer.ts'
 import { findJobs } from '../../../src/formats/protocol/queues/queue-jobs.ts'
 import { type AppendReceipt, VltavaError } from '../../../src/index.ts'
-import { never } from '../groups/stage.ts'
-import { tap } from '../keys/stage.ts'
-import { expectError, open, openWatched, queue, run, unique } from './stage.ts'
+import { expectError, never } from '../../support/promises.ts'
+import { tap } from '../keys/scene.ts'
+import { open, openWatched, queue, run, unique } from './stage.ts'
 
 const throughJson = (receipt: AppendReceipt): AppendReceipt => JSON.parse(JSON.stringify(receipt))
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { RetryLater } from '../../../src/index.ts'
-import { never } from '../groups/stage.ts'
+import { never } from '../../support/promises.ts'
 import { open, openWatched, queue, run } from './stage.ts'
 
 describe('the retries of one job', () => {

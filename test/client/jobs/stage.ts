@@ -1,8 +1,7 @@
-import { expect } from 'vitest'
 import { type Client, type Job, PermanentError, text } from '../../../src/index.ts'
 import { type Simulation, simulate } from '../../../src/testing/index.ts'
 import { waitingOn } from '../../support/cluster-wait.ts'
-import { errorOf, logOfWarnings } from '../groups/stage.ts'
+import { logOfWarnings } from '../groups/stage.ts'
 
 export const queue = 'q'
 export const unique = 'until-finished'
@@ -54,8 +53,4 @@ export async function run(
     await world.results.create({ partitions: 1, keyIndex: true })
     await scenario(world)
   })
-}
-
-export async function expectError(work: Promise<unknown>, code: string, part = ''): Promise<void> {
-  expect(await errorOf(work)).toMatchObject({ code, message: expect.stringContaining(part) })
 }

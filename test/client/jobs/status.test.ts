@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { expectError, queue, run } from './stage.ts'
+import { expectError } from '../../support/promises.ts'
+import { queue, run } from './stage.ts'
 
 describe('the status of a job', () => {
   it.each([

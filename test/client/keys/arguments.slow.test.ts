@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { bytes, type Client } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
-import { failureOf } from '../../scenarios/reads/stage.ts'
-import { errorOf } from '../groups/stage.ts'
-import { INDEXED, increment, type Numbers, numbersOf, range, storedValues } from './stage.ts'
+import { failureOf } from '../../scenarios/reads/scene.ts'
+import { errorOf } from '../../support/promises.ts'
+import { INDEXED, increment, type Numbers, numbersOf, range, storedValues } from './scene.ts'
 
 let cluster: Awaited<ReturnType<typeof startCluster>>
 let client: Client

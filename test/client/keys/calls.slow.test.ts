@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { append, getKeys } from '../../../src/formats/protocol/keys/key-apis.ts'
 import { bytes } from '../../../src/index.ts'
-import { errorOf } from '../groups/stage.ts'
-import { connectionLost, numbersOf, playKeys, range, storedValues, tap } from './stage.ts'
+import { errorOf } from '../../support/promises.ts'
+import { connectionLost, numbersOf, playKeys, range, storedValues, tap } from './scene.ts'
 
 describe('append, get and update', () => {
   it.each([{}, { keys: ['a'] }, { keys: ['a', 'b'], follow: true }])(

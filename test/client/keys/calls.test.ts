@@ -1,9 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { append } from '../../../src/formats/protocol/keys/key-apis.ts'
 import { PermanentError } from '../../../src/index.ts'
-import { errorOf } from '../groups/stage.ts'
-import { toArray } from '../typed/stage.ts'
-import { increment, playKeys, range, storedValues, tap } from './stage.ts'
+import { errorOf, toArray } from '../../support/promises.ts'
+import { increment, playKeys, range, storedValues, tap } from './scene.ts'
 
 describe('append, get and update', () => {
   it('a key from absent to deleted -> receipts, gets, conflicts and streams agree on its version', () =>

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { append } from '../../../src/formats/protocol/keys/key-apis.ts'
-import { errorOf } from '../groups/stage.ts'
+import { errorOf } from '../../support/promises.ts'
 import { loseResponse, WRITES, type WriteApi } from './lost-response.ts'
-import { connectionLost, increment, playKeys, tap } from './stage.ts'
+import { connectionLost, increment, playKeys, tap } from './scene.ts'
 
 describe('the first response is lost', () => {
   it.each(WRITES)('%s, and the leader changes -> only the second call is a duplicate', (_, api, write) =>

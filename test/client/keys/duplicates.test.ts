@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { loseResponse, WRITES } from './lost-response.ts'
-import { playKeys } from './stage.ts'
+import { playKeys } from './scene.ts'
 
 it('a send finds its own first attempt -> no duplicate, unlike a second call that retries too', () =>
   playKeys({}, async ({ numbers }) => {

@@ -1,8 +1,8 @@
 import { append } from '../../../src/formats/protocol/keys/key-apis.ts'
-import { connectionLost, type KeyStage, tap } from './stage.ts'
+import { connectionLost, type KeyScene, tap } from './scene.ts'
 
 /** The next append seems lost while another client creates the key. The result deletes the key and lets that attempt arrive. */
-export function delayFirstAttempt({ other }: KeyStage): () => Promise<void> {
+export function delayFirstAttempt({ other }: KeyScene): () => Promise<void> {
   const rival = other()
   let deliver: () => Promise<unknown>
   tap(append).next.push(async (send) => {

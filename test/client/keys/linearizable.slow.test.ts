@@ -2,7 +2,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { KeyLookup } from '../../../src/broker/keys/key-lookup.ts'
 import { confirmLeader } from '../../../src/formats/protocol/keys/confirm-leader.ts'
-import { errorOf } from '../groups/stage.ts'
+import { errorOf } from '../../support/promises.ts'
 import {
   CONTROLLER,
   clientOfLeader,
@@ -12,7 +12,7 @@ import {
   type StaleCall,
   stale,
 } from './replaced-leader.ts'
-import { connectionLost, increment, type KeyStage, type Numbers, playKeys, range, tap } from './stage.ts'
+import { connectionLost, increment, type KeyScene, type Numbers, playKeys, range, tap } from './scene.ts'
 
 describe('a replaced leader that clients still reach', () => {
   it.each<StaleCall>([
@@ -42,24 +42,24 @@ describe('a replaced leader that clients still reach', () => {
     }))
 
   it('KEY-22: a majority of the old ISR still follows it -> no confirmation', () =>
-    playKeys({ configs: { 'min.insync.replicas': '1' } }, async (stage) => {
-      const topic = await clientOfLeader(stage)
-      await replaceLeader(stage, 100, [stage.followers[1]])
+    playKeys({ configs: { 'min.insync.replicas': '1' } }, async (scene) => {
+      const topic = await clientOfLeader(scene)
+      await replaceLeader(scene, 100, [scene.followers[1]])
       expect(await topic.get('a')).toMatchObject({ value: 100 })
     }))
 
   it('KEY-22: the responses of an earlier round arrive late -> they confirm no later get', () =>
-    playKeys({}, async (stage) => {
-      const topic = await clientOfLeader(stage)
+    playKeys({}, async (scene) => {
+      const topic = await clientOfLeader(scene)
       const released = deferred<void>()
       const { next } = tap(confirmLeader)
-      for (const _ of stage.followers)
+      for (const _ of scene.followers)
         next.push((send) => send().then((response) => released.promise.then(() => response)))
       const earlier = topic.get('a')
-      await stage.sleep(20)
-      await replaceLeader(stage, 100)
+      await scene.sleep(20)
+      await replaceLeader(scene, 100)
       const later = topic.get('a')
-      await stage.sleep(20)
+      await scene.sleep(20)
       released.resolve()
       expect(await Promise.all([earlier, later])).toMatchObject([{ value: 0 }, { value: 100 }])
     }))
@@ -78,34 +78,34 @@ describe('a leader that was not replaced', () => {
     expect(change).toHaveBeenCalledOnce()
   }
 
-  it.each<[string, (stage: KeyStage) => unknown]>([
+  it.each<[string, (scene: KeyScene) => unknown]>([
     [
       'the controller and the observer are down',
-      ({ virtual, observer, sleep }) => {
-        for (const id of [CONTROLLER, observer]) virtual.cluster.node(id).kill()
+      ({ stage, observer, sleep }) => {
+        for (const id of [CONTROLLER, observer]) stage.node(id).kill()
         return sleep(20_000)
       },
     ],
-    ['an in-sync follower is silent', ({ virtual, followers }) => virtual.cluster.node(followers[0]).pause()],
+    ['an in-sync follower is silent', ({ stage, followers }) => stage.node(followers[0]).pause()],
     [
       'the ISR is below its minimum',
-      ({ virtual, followers, sleep }) => {
-        for (const id of followers) virtual.cluster.node(id).kill()
+      ({ stage, followers, sleep }) => {
+        for (const id of followers) stage.node(id).kill()
         return sleep(10_000)
       },
     ],
   ])('%s -> confirmed', (_, fault) =>
-    playKeys({}, async (stage) => {
-      const topic = await clientOfLeader(stage)
-      await fault(stage)
+    playKeys({}, async (scene) => {
+      const topic = await clientOfLeader(scene)
+      await fault(scene)
       await expectConfirmed(topic)
     }),
   )
 
   it('nobody confirms -> a definite error instead of a refusal, unless the same request commits an item', () =>
-    playKeys({}, async (stage) => {
-      const topic = await clientOfLeader(stage)
-      stage.virtual.cluster.node(CONTROLLER).kill()
+    playKeys({}, async (scene) => {
+      const topic = await clientOfLeader(scene)
+      scene.stage.node(CONTROLLER).kill()
       tap(confirmLeader).next.push(...range(200).map(() => connectionLost))
       const timeout = '5s'
       const create = () => errorOf(topic.append('a', [1], { ifVersion: null, timeout }))

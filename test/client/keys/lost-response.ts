@@ -1,7 +1,7 @@
 // A write whose first attempt is stored, while the client learns nothing of it.
 import { eraseKeys } from '../../../src/formats/protocol/keys/erasure-apis.ts'
 import { append } from '../../../src/formats/protocol/keys/key-apis.ts'
-import { connectionLost, type Numbers, tap } from './stage.ts'
+import { connectionLost, type Numbers, tap } from './scene.ts'
 
 export type Write = (topic: Numbers) => Promise<{ readonly duplicate?: boolean }>
 export type WriteApi = typeof append | typeof eraseKeys

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import type { ReadOptions } from '../../../src/client/session/read-options.ts'
-import { play, valuesOf } from '../../scenarios/reads/stage.ts'
-import { errorOf } from '../groups/stage.ts'
+import { play, valuesOf } from '../../scenarios/reads/scene.ts'
+import { errorOf } from '../../support/promises.ts'
 
 it('read with a key -> only its records, or a refusal', () =>
   play({ partitions: 2 }, async ({ client }) => {

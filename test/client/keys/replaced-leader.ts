@@ -1,6 +1,6 @@
 // A leader that was replaced without its knowledge, and a client that still talks to it.
 import { expect } from 'vitest'
-import { type KeyStage, type Numbers, numbersOf, playKeys } from './stage.ts'
+import { type KeyScene, type Numbers, numbersOf, playKeys } from './scene.ts'
 
 export const CONTROLLER = 1
 export const INSUFFICIENT = new RangeError('insufficient funds')
@@ -11,19 +11,19 @@ export function pay(cents: number | null): number {
 }
 
 /** Stores 0 under the key `a`, through a client that is connected only to the leader. */
-export async function clientOfLeader({ virtual, leader }: KeyStage): Promise<Numbers> {
-  const topic = numbersOf(virtual.cluster.client({ bootstrapNodes: [leader] }).client)
+export async function clientOfLeader({ stage, leader }: KeyScene): Promise<Numbers> {
+  const topic = numbersOf(stage.newClient({ bootstrapNodes: [leader] }))
   await topic.append('a', [0])
   return topic
 }
 
 /** A follower takes over and stores the value, while the leader and its allies learn nothing of it. */
 export async function replaceLeader(
-  { virtual, leader, followers, sleep }: KeyStage,
+  { stage, leader, followers, sleep }: KeyScene,
   value: number | null,
   allies: readonly number[] = [],
 ): Promise<void> {
-  const { cluster, network } = virtual
+  const { cluster, network } = stage
   const cutOff = [leader, ...allies].map((id) => `node-${id}`)
   const rest = cluster.nodes.map(({ name }) => name).filter((name) => !cutOff.includes(name))
   network.partition([cutOff, rest])
@@ -42,10 +42,10 @@ export type StaleCall = [
   expected: object,
 ]
 
-export const stale = (value: number | null, scene: (topic: Numbers) => Promise<void>): Promise<void> =>
-  playKeys({}, async (stage) => {
-    const topic = await clientOfLeader(stage)
-    await replaceLeader(stage, value)
-    expect(await topic.get('a', { readFrom: stage.leader })).toMatchObject({ value: 0 })
-    await scene(topic)
+export const stale = (value: number | null, body: (topic: Numbers) => Promise<void>): Promise<void> =>
+  playKeys({}, async (scene) => {
+    const topic = await clientOfLeader(scene)
+    await replaceLeader(scene, value)
+    expect(await topic.get('a', { readFrom: scene.leader })).toMatchObject({ value: 0 })
+    await body(topic)
   })

@@ -4,12 +4,11 @@ import { seededRandom } from '../../../src/base/random.ts'
 import { append, getKeys } from '../../../src/formats/protocol/keys/key-apis.ts'
 import { text, UNCHANGED } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
-import { failureOf, forged } from '../../scenarios/reads/stage.ts'
+import { failureOf, forged } from '../../scenarios/reads/scene.ts'
+import { errorOf, never, toArray } from '../../support/promises.ts'
 import { sweepSeeds } from '../../support/sweeps.ts'
-import { errorOf, never } from '../groups/stage.ts'
-import { toArray } from '../typed/stage.ts'
 import { delayFirstAttempt } from './fault-fixtures.ts'
-import { connectionLost, INDEXED, increment, numbersOf, playKeys, range, storedValues, tap } from './stage.ts'
+import { connectionLost, INDEXED, increment, numbersOf, playKeys, range, storedValues, tap } from './scene.ts'
 
 describe('append under faults', () => {
   it.each([{ ifVersion: null }, { ifEndOffset: 0 }, {}])(
@@ -24,11 +23,11 @@ describe('append under faults', () => {
             'segment.ms': '1000',
           },
         },
-        async ({ numbers, other, virtual, leader, sleep }) => {
+        async ({ numbers, other, stage, leader, sleep }) => {
           tap(append).next.push(async (send) => {
             await send()
             for (const value of [3, 4]) await sleep(2_000).then(() => other().send(value, { key: 'a' }))
-            virtual.cluster.node(leader).kill()
+            stage.node(leader).kill()
             return await connectionLost()
           })
           expect(await numbers.append('a', [1, 2], condition)).toMatchObject({
@@ -43,7 +42,7 @@ describe('append under faults', () => {
   )
 
   it('KEY-04: a repeat and a conflict of an uncommitted record -> no result until a failover has decided', () =>
-    playKeys({}, async ({ numbers, other, virtual, leader, followers, starve, sleep }) => {
+    playKeys({}, async ({ numbers, other, stage, leader, followers, starve, sleep }) => {
       await numbers.get('a')
       starve(...followers)
       expect(await errorOf(numbers.send(1, { key: 'a', id: 'i', timeout: 200 }))).toMatchObject({
@@ -52,25 +51,25 @@ describe('append under faults', () => {
       const rival = other()
       const calls = [rival.append('a', [2], { ifVersion: null }), rival.send(3, { key: 'a', id: 'i' })]
       expect(await Promise.race([...calls, sleep(500)])).toBeUndefined()
-      virtual.cluster.node(leader).kill()
+      stage.node(leader).kill()
       expect(await Promise.all(calls)).toMatchObject([{ offset: 0 }, { offset: 1, duplicate: false }])
       expect(await storedValues(numbers)).toEqual([2, 3])
     }))
 
   it('KEY-05: the same with a version, which cannot return -> definite', () =>
-    playKeys({}, async (stage) => {
-      const { version } = await stage.numbers.append('a', [0])
-      const deliver = delayFirstAttempt(stage)
-      expect(await errorOf(stage.numbers.append('a', [1], { ifVersion: version }))).toMatchObject({
+    playKeys({}, async (scene) => {
+      const { version } = await scene.numbers.append('a', [0])
+      const deliver = delayFirstAttempt(scene)
+      expect(await errorOf(scene.numbers.append('a', [1], { ifVersion: version }))).toMatchObject({
         code: 'CONDITION_FAILED',
         definite: true,
       })
       await deliver()
-      expect(await storedValues(stage.numbers)).toEqual([0, 100, null])
+      expect(await storedValues(scene.numbers)).toEqual([0, 100, null])
     }))
 
   it('KEY-07: a version of another topic, partition or epoch, or of a deleted topic -> a token error', () =>
-    playKeys({ partitions: 2 }, async ({ client, numbers, virtual }) => {
+    playKeys({ partitions: 2 }, async ({ client, numbers, stage }) => {
       const { version, partition } = await numbers.append('a', [1])
       const failure = (ifVersion: string, topic = numbers) => failureOf(topic.append('a', [2], { ifVersion }))
       await numbersOf(client, 'u').create({ configs: INDEXED })
@@ -80,7 +79,7 @@ describe('append under faults', () => {
       )
       expect(await failure(forged(version, { offset: 9 }))).toMatch(/^INVALID_TOKEN .*beyond the end/)
       expect(await failure(forged(version, { leaderEpoch: 9 }))).toMatch(/^INVALID_TOKEN .*restored/)
-      const operator = virtual.cluster.client().client
+      const operator = stage.newClient()
       await operator.admin.deleteTopic('t')
       await numbersOf(operator).create({ partitions: 2, configs: INDEXED })
       const fresh = await numbersOf(operator).append('a', [1])
@@ -111,7 +110,7 @@ describe('append under faults', () => {
   it.each(sweepSeeds([1, 2, 3]))(
     'seed %i: an async codec, lost messages and a paused leader -> each key in order, once',
     (seed) =>
-      playKeys({ seed, partitions: 3 }, async ({ client, numbers, sleep, virtual, leader }) => {
+      playKeys({ seed, partitions: 3 }, async ({ client, numbers, sleep, stage, leader }) => {
         const random = seededRandom(seed)
         const encode = (value: number) => sleep(random.below(20)).then(() => String(value))
         const slow = client.topic('t', { value: { encode, decode: () => 0 } })
@@ -123,11 +122,11 @@ describe('append under faults', () => {
         const calls = []
         for (const i of range(200)) {
           calls.push(slow.append(`k${i % 8}`, [i], { timeout: '20s' }))
-          if (i === 100) virtual.cluster.node(leader).pause()
+          if (i === 100) stage.node(leader).pause()
           await sleep(random.below(5))
         }
         await Promise.all(calls)
-        virtual.cluster.node(leader).resume()
+        stage.node(leader).resume()
         const records = await toArray(numbers.records({ follow: false }))
         for (const k of range(8))
           expect(records.filter(({ key }) => key === `k${k}`).map(({ value }) => value)).toEqual(
@@ -153,7 +152,7 @@ describe('append under faults', () => {
   it.each(['ABORTED', 'CLOSED'])(
     '%s -> every call ends, and only the one in flight is not definite',
     (code) =>
-      playKeys({}, async ({ client, numbers, virtual, leader }) => {
+      playKeys({}, async ({ client, numbers, stage, leader }) => {
         const controller = new AbortController()
         const { signal } = controller
         const sent = deferred<void>()
@@ -166,7 +165,7 @@ describe('append under faults', () => {
           numbers.append('a', [1], { signal }),
         ]
         await sent.promise
-        virtual.cluster.node(leader).pause()
+        stage.node(leader).pause()
         const stuck = client.topic('t', { value: { encode: never, decode: () => 0 } })
         calls.push(
           numbers.append('a', [2], { signal }),
@@ -237,36 +236,36 @@ describe('update under faults', () => {
     }))
 
   it('KEY-05: the first round is stored during the second -> applied once, with the value of the first', () =>
-    playKeys({}, async (stage) => {
-      const deliver = delayFirstAttempt(stage)
-      const receipt = await stage.numbers.update('a', async (value) => {
+    playKeys({}, async (scene) => {
+      const deliver = delayFirstAttempt(scene)
+      const receipt = await scene.numbers.update('a', async (value) => {
         if (value === 100) await deliver()
         return increment(value)
       })
       expect(receipt).toMatchObject({ value: 1, offset: 2, duplicate: false })
-      expect(await storedValues(stage.numbers)).toEqual([100, null, 1])
+      expect(await storedValues(scene.numbers)).toEqual([100, null, 1])
     }))
 
   it('KEY-05: the first round arrives after the second was stored and deleted -> not applied again', () =>
-    playKeys({}, async (stage) => {
-      const deliver = delayFirstAttempt(stage)
-      expect(await stage.numbers.update('a', increment)).toMatchObject({ value: 101 })
+    playKeys({}, async (scene) => {
+      const deliver = delayFirstAttempt(scene)
+      expect(await scene.numbers.update('a', increment)).toMatchObject({ value: 101 })
       await deliver()
-      expect(await storedValues(stage.numbers)).toEqual([100, 101, null])
+      expect(await storedValues(scene.numbers)).toEqual([100, 101, null])
     }))
 
   it('KEY-05: the function throws while the first round may still be stored -> not definite', () =>
-    playKeys({}, async (stage) => {
-      delayFirstAttempt(stage)
+    playKeys({}, async (scene) => {
+      delayFirstAttempt(scene)
       const cause = new Error('taken')
-      const updating = stage.numbers.update('a', (value) => (value === null ? 1 : Promise.reject(cause)))
+      const updating = scene.numbers.update('a', (value) => (value === null ? 1 : Promise.reject(cause)))
       expect(await errorOf(updating)).toMatchObject({ code: 'HANDLER_FAILED', definite: false, cause })
     }))
 
   it('KEY-05: the function returns UNCHANGED while the first round may still be stored -> not definite', () =>
-    playKeys({}, async (stage) => {
-      delayFirstAttempt(stage)
-      const updating = stage.numbers.update('a', (value) => (value === null ? 1 : UNCHANGED))
+    playKeys({}, async (scene) => {
+      delayFirstAttempt(scene)
+      const updating = scene.numbers.update('a', (value) => (value === null ? 1 : UNCHANGED))
       expect(await errorOf(updating)).toMatchObject({ code: 'CONDITION_FAILED', definite: false })
     }))
 
@@ -285,7 +284,7 @@ describe('update under faults', () => {
 
 describe('get under faults', () => {
   it('a lagging replica -> never older than a token or an own send; the leader replaces it unless it is named', () =>
-    playKeys({}, async ({ client, numbers, other, observer, starve, virtual }) => {
+    playKeys({}, async ({ client, numbers, other, observer, starve, stage }) => {
       const named = { readFrom: observer, maxWait: '1s' } as const
       await numbers.append('a', [1])
       expect(await numbers.get('a', named)).toMatchObject({ value: 1 })
@@ -299,7 +298,7 @@ describe('get under faults', () => {
       expect(await failureOf(other().get('a', { ...named, after }))).toMatch(/^REPLICA_BEHIND/)
       expect(await failureOf(numbers.get('a', { readFrom: 1 }))).toMatch(/has no replica/)
       const { addresses } = tap(getKeys)
-      const near = numbersOf(virtual.cluster.client({ options: { rack } }).client)
+      const near = numbersOf(stage.newClient({ options: { rack } }))
       expect(await near.get('a', { readFrom: 'nearest', after })).toMatchObject({ value: 2 })
       expect(await near.get('a', { readFrom: 'nearest' })).toMatchObject({ value: 2 })
       expect(addresses.map((address) => address.includes(`node-${observer}`))).toEqual([true, false, false])

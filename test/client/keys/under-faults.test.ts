@@ -1,21 +1,21 @@
 import { describe, expect, it } from 'vitest'
 import { wireError } from '../../../src/formats/protocol/error-schema.ts'
 import { append } from '../../../src/formats/protocol/keys/key-apis.ts'
-import { errorOf } from '../groups/stage.ts'
+import { errorOf } from '../../support/promises.ts'
 import { delayFirstAttempt } from './fault-fixtures.ts'
-import { connectionLost, playKeys, range, storedValues, tap } from './stage.ts'
+import { connectionLost, playKeys, range, storedValues, tap } from './scene.ts'
 
 describe('append under faults', () => {
   it('KEY-05: "if absent" is refused while its first attempt is delayed -> not definite', () =>
-    playKeys({}, async (stage) => {
-      const deliver = delayFirstAttempt(stage)
-      expect(await errorOf(stage.numbers.append('a', [1], { ifVersion: null }))).toMatchObject({
+    playKeys({}, async (scene) => {
+      const deliver = delayFirstAttempt(scene)
+      expect(await errorOf(scene.numbers.append('a', [1], { ifVersion: null }))).toMatchObject({
         code: 'CONDITION_FAILED',
         definite: false,
         currentVersion: expect.any(String),
       })
       await deliver()
-      expect(await storedValues(stage.numbers)).toEqual([100, null, 1])
+      expect(await storedValues(scene.numbers)).toEqual([100, null, 1])
     }))
 
   it('KEY-05: refusals until the timeout -> definite, unless an earlier attempt was lost', () =>

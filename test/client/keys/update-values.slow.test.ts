@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 import { type Codec, json, msgpack, text, UNCHANGED, type UpdateReceipt } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
-import { increment, numbersOf } from './stage.ts'
+import { increment, numbersOf } from './scene.ts'
 
 let cluster: Awaited<ReturnType<typeof startCluster>>
 

@@ -1,7 +1,9 @@
 // Jobs that crash their process, against whole clusters on virtual time.
+
 import { expect, it } from 'vitest'
 import type { Client, QueueRecord } from '../../../src/index.ts'
-import { never, type Stage, staged } from '../groups/stage.ts'
+import { never } from '../../support/promises.ts'
+import { type Stage, staged } from '../groups/stage.ts'
 import { Requests, textTopic, valuesOf } from '../transactions/stage.ts'
 
 const TOPICS = ['orders', 'refunds'] as const

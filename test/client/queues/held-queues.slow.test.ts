@@ -1,4 +1,5 @@
 // A worker whose queue holds back its records on purpose.
+
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { FetchTurns } from '../../../src/broker/queues/fetch-turns.ts'
 import { MemberSession } from '../../../src/broker/queues/member-session.ts'
@@ -6,7 +7,8 @@ import { ShareStateWriter } from '../../../src/broker/queues/share-state-writer.
 import { type QueueWorkerOptions, text } from '../../../src/index.ts'
 import { QUEUE_PAUSED_CONFIG } from '../../../src/model/queues/queue-config.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
-import { never, type Stage, staged } from '../groups/stage.ts'
+import { never } from '../../support/promises.ts'
+import { type Stage, staged } from '../groups/stage.ts'
 
 const oneKey = (count: number) => Array<string>(count).fill('ada')
 

@@ -2,7 +2,7 @@ import { describe, expect, expectTypeOf, it } from 'vitest'
 import { type Client, PermanentError, RetryLater, text } from '../../../src/index.ts'
 import { type Simulation, simulate } from '../../../src/testing/index.ts'
 import { PASSWORD } from '../../security/acl/ruled-cluster.ts'
-import { errorOf, never } from '../groups/stage.ts'
+import { errorOf, expectError, never } from '../../support/promises.ts'
 
 const queue = 'q'
 const LETTERS = { topic: 'jobs', group: queue }
@@ -33,10 +33,6 @@ async function run(
 const echo = ({ value }: { value: string }): string => value
 const reject = (): never => {
   throw new PermanentError('no good')
-}
-
-async function expectError(work: Promise<unknown>, code: string, part = ''): Promise<void> {
-  expect(await errorOf(work)).toMatchObject({ code, message: expect.stringContaining(part) })
 }
 
 describe('results', () => {

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { RetryLater } from '../../../src/index.ts'
-import { errorOf, staged } from '../groups/stage.ts'
+import { errorOf } from '../../support/promises.ts'
+import { staged } from '../groups/stage.ts'
 import { ordersOf } from '../typed/stage.ts'
 import { scriptedQueue } from './scripted-queue.ts'
 

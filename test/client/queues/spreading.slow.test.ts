@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { never, type Stage, staged } from '../groups/stage.ts'
+import { never } from '../../support/promises.ts'
+import { type Stage, staged } from '../groups/stage.ts'
 import { ordersOf } from '../typed/stage.ts'
 
 /** Starts idle workers whose jobs never end, sends the batches, and returns the number of jobs that each worker got. */

@@ -1,4 +1,5 @@
 // Queue workers against whole clusters on virtual time.
+
 import { describe, expect, it } from 'vitest'
 import {
   bytes,
@@ -11,7 +12,8 @@ import {
 } from '../../../src/index.ts'
 import { type Simulation, type SimulationProcess, simulate } from '../../../src/testing/index.ts'
 import { PASSWORD } from '../../security/acl/ruled-cluster.ts'
-import { errorOf, never, staged } from '../groups/stage.ts'
+import { errorOf, never } from '../../support/promises.ts'
+import { staged } from '../groups/stage.ts'
 import { ordersOf, withIds } from '../typed/stage.ts'
 
 const BILLING = { topic: 'orders', group: 'billing' } as const

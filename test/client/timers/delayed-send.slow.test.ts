@@ -2,9 +2,9 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { partitionForKey } from '../../../src/formats/record/key-partition.ts'
 import { type Client, type Codec, text } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
-import { errorOf, staged, textOf } from '../groups/stage.ts'
+import { errorOf, toArray } from '../../support/promises.ts'
+import { staged, textOf } from '../groups/stage.ts'
 import { loseResponse, Requests, refund, textTopic, valuesOf } from '../transactions/stage.ts'
-import { toArray } from '../typed/stage.ts'
 
 const SETTINGS = { 'transaction.state.log.num.partitions': 1, 'timer.topic.num.partitions': 2 }
 const withTimers: typeof staged = (options, scenario) =>

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { text } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
+import { toArray } from '../../support/promises.ts'
 import { staged } from '../groups/stage.ts'
-import { toArray } from '../typed/stage.ts'
 
 const settings = { 'transaction.state.log.num.partitions': 1, 'timer.topic.num.partitions': 2 }
 const error = (code: string, part: string) => ({

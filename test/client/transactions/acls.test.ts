@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { startCluster } from '../../../src/testing/index.ts'
-import { errorOf } from '../groups/stage.ts'
+import { errorOf } from '../../support/promises.ts'
 import { refund, textTopic, valuesOf } from './stage.ts'
 
 it('ACLs: a worker lacks one for its id prefix or its output -> it stops; it has both -> it commits', async () => {

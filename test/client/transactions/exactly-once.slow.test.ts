@@ -7,8 +7,8 @@ import {
   VltavaError,
 } from '../../../src/index.ts'
 import { simulate } from '../../../src/testing/index.ts'
+import { errorOf, never } from '../../support/promises.ts'
 import { sweepSeeds } from '../../support/sweeps.ts'
-import { errorOf, never } from '../groups/stage.ts'
 import { committedBy, copyOffset, offsetsBelow, start } from './exactly-once-stage.ts'
 import {
   loseRequest,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
-import { errorOf, never } from '../groups/stage.ts'
+import { errorOf, never } from '../../support/promises.ts'
 import { committedBy, copyOffset, offsetsBelow, start } from './exactly-once-stage.ts'
 import { Requests, refund, valuesOf, withTransactions } from './stage.ts'
 

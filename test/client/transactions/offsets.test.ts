@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
-import { errorOf, ORDERS_0, work } from '../groups/stage.ts'
+import { errorOf } from '../../support/promises.ts'
+import { ORDERS_0, work } from '../groups/stage.ts'
 import { loseRequest, loseResponse, Requests, refund, valuesOf, withTransactions } from './stage.ts'
 
 it.each([

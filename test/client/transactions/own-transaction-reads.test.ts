@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { errorOf } from '../groups/stage.ts'
+import { errorOf } from '../../support/promises.ts'
 import { refund, valuesOf, withTransactions } from './stage.ts'
 
 it(

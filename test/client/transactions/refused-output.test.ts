@@ -1,6 +1,7 @@
 // Output of an exactlyOnce worker that passes the checks of its send, and is refused at the commit.
+
 import { expect, it } from 'vitest'
-import { errorOf } from '../groups/stage.ts'
+import { errorOf } from '../../support/promises.ts'
 import { configs, expectDeadLetters } from './refused-output-stage.ts'
 import { textTopic, withTransactions } from './stage.ts'
 

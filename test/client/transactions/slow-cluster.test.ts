@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { toVltavaError } from '../../../src/model/errors.ts'
-import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
+import { startStage } from '../../support/stage.ts'
 
 it.each([
   ['the default', {}, 3_600_000, 120_000],
@@ -10,14 +10,12 @@ it.each([
   'a slow coordinator: %s -> only a default grows, as far as allowed',
   async (_, given, maxMs, expectedMs) => {
     const settings = { 'transaction.max.timeout.ms': maxMs, 'transaction.state.log.num.partitions': 1 }
-    const virtual = new VirtualCluster({ seed: 1, nodes: 1, settings })
-    const node = virtual.cluster.node(1)
-    node.start()
-    await virtual.untilAllReady()
-    const { client } = virtual.cluster.client()
-    await virtual.done(client.admin.createTopic({ name: 'a', partitions: 1 }))
+    const stage = await startStage({ seed: 1, nodes: 1, settings })
+    const node = stage.node(1)
+    const client = stage.newClient()
+    await stage.done(client.admin.createTopic({ name: 'a', partitions: 1 }))
     const commit = () =>
-      virtual.done(
+      stage.done(
         client.transaction((tx) => tx.send({ topic: 'a', value: 'x' }), { transactionalId: 'id', ...given }),
         300_000,
       )
@@ -26,8 +24,6 @@ it.each([
     for (let i = 0; i < 3; i++)
       await commit().catch((error: unknown) => expect(toVltavaError(error).retriable).toBe(true))
     await commit()
-    expect((await virtual.done(client.admin.transactions.describe('id'))).transactionTimeoutMs).toBe(
-      expectedMs,
-    )
+    expect((await stage.done(client.admin.transactions.describe('id'))).transactionTimeoutMs).toBe(expectedMs)
   },
 )

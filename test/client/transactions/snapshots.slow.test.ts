@@ -1,9 +1,10 @@
 // `records({ follow: false })` beside open transactions: it is complete, or it fails.
+
 import { expect, it } from 'vitest'
 import type { Client, RecordsOptions } from '../../../src/index.ts'
+import { errorOf, toArray } from '../../support/promises.ts'
 import { holdTransaction } from '../admin/held-transaction.ts'
-import { errorOf, type Stage } from '../groups/stage.ts'
-import { toArray } from '../typed/stage.ts'
+import type { Stage } from '../groups/stage.ts'
 import { refund, textTopic, valuesOf, withTransactions } from './stage.ts'
 
 /** Partition 1 gets `old`, `open` in a transaction, and `new`. */

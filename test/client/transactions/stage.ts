@@ -1,4 +1,5 @@
 // A cluster on virtual time for tests of transactions, and a way to delay or lose single requests.
+
 import { onTestFinished } from 'vitest'
 import {
   type Client,
@@ -8,8 +9,8 @@ import {
   VltavaError,
 } from '../../../src/index.ts'
 import { Connection } from '../../../src/io/net/connection.ts'
+import { toArray } from '../../support/promises.ts'
 import { staged } from '../groups/stage.ts'
-import { toArray } from '../typed/stage.ts'
 
 export const withTransactions: typeof staged = (options, scenario) =>
   staged(

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Client, Codec, Transaction } from '../../../src/index.ts'
-import { errorOf, never, ORDERS_0, textOf } from '../groups/stage.ts'
+import { errorOf, never } from '../../support/promises.ts'
+import { ORDERS_0, textOf } from '../groups/stage.ts'
 import {
   loseRequest,
   loseResponse,

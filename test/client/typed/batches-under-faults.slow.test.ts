@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { type ExactlyOnceBatchContext, json } from '../../../src/index.ts'
 import { type Simulation, simulate } from '../../../src/testing/index.ts'
-import { toArray } from './stage.ts'
+import { toArray } from '../../support/promises.ts'
 
 const PARTITIONS = 3
 const IDS = Array.from({ length: 600 }, (_, id) => id)

@@ -8,8 +8,9 @@ import {
   type TypedRecord,
   VltavaError,
 } from '../../../src/index.ts'
-import { errorOf, never, type Stage, staged } from '../groups/stage.ts'
-import { lettersIn, ordersOf, toArray, withIds } from './stage.ts'
+import { errorOf, never, toArray } from '../../support/promises.ts'
+import { type Stage, staged } from '../groups/stage.ts'
+import { lettersIn, ordersOf, withIds } from './stage.ts'
 
 const FROM_START = { from: 'beginning' } as const
 const range = (count: number): number[] => Array.from({ length: count }, (_, i) => i)

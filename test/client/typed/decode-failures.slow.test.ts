@@ -1,4 +1,5 @@
 // What each kind of reader does when its codec fails, and what it tells the codec, the handler and `onError`.
+
 import { describe, expect, it } from 'vitest'
 import {
   type Codec,
@@ -9,8 +10,8 @@ import {
   VltavaError,
   type WorkerRecord,
 } from '../../../src/index.ts'
-import { errorOf, type Stage, staged } from '../groups/stage.ts'
-import { toArray } from './stage.ts'
+import { errorOf, toArray } from '../../support/promises.ts'
+import { type Stage, staged } from '../groups/stage.ts'
 
 const BILLING = { topic: 'orders', group: 'billing' } as const
 const OUTAGE = new VltavaError('CODEC_UNAVAILABLE', 'the registry is down')

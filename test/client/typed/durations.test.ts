@@ -3,7 +3,8 @@ import { resolveWithDurations } from '../../../src/client/common/unit-options.ts
 import { CONSUMER_OPTIONS } from '../../../src/client/consumer/consumer-options.ts'
 import { resolveReaderConsumerOptions } from '../../../src/client/reader/reader-options.ts'
 import { resolveWorkerOptions, type WorkerOptions } from '../../../src/client/typed/workers/worker-options.ts'
-import { errorOf, staged } from '../groups/stage.ts'
+import { errorOf } from '../../support/promises.ts'
+import { staged } from '../groups/stage.ts'
 import { ordersOf } from './stage.ts'
 
 describe('the durations of a typed topic', () => {

@@ -2,8 +2,8 @@ import { expect, it } from 'vitest'
 import { createLog } from '../../../src/base/logger-adapter.ts'
 import { type TopicCreateOptions, text } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
+import { toArray } from '../../support/promises.ts'
 import { staged } from '../groups/stage.ts'
-import { toArray } from './stage.ts'
 
 const CASES: readonly [
   existing: TopicCreateOptions | null,

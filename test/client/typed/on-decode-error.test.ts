@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { json, VltavaError } from '../../../src/index.ts'
-import { errorOf, staged } from '../groups/stage.ts'
+import { errorOf } from '../../support/promises.ts'
+import { staged } from '../groups/stage.ts'
 import { ordersOf, withIds } from './stage.ts'
 
 const ASYNC_JSON = {

@@ -1,6 +1,7 @@
 import { z } from 'zod'
-import { bytes, json, type RecordStream, type TypedRecord } from '../../../src/index.ts'
+import { bytes, json } from '../../../src/index.ts'
 import { parseDeadLetter } from '../../../src/model/queues/dead-letter-format.ts'
+import { toArray } from '../../support/promises.ts'
 import type { Stage } from '../groups/stage.ts'
 
 export const Order = z.object({ id: z.number() })
@@ -8,14 +9,6 @@ export const Order = z.object({ id: z.number() })
 export const ordersOf = ({ client }: Pick<Stage, 'client'>) => client.topic('orders', { value: json(Order) })
 
 export const withIds = (...ids: number[]) => ids.map((id) => ({ value: { id } }))
-
-export async function toArray<Value, Key>(
-  stream: RecordStream<Value, Key>,
-): Promise<TypedRecord<Value, Key>[]> {
-  const records: TypedRecord<Value, Key>[] = []
-  for await (const record of stream) records.push(record)
-  return records
-}
 
 export async function lettersIn({ client }: Pick<Stage, 'client'>, topic = 'dlq.orders.billing') {
   const records = await toArray(

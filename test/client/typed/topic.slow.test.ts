@@ -1,8 +1,9 @@
 import avro from 'avsc'
 import { describe, expect, it } from 'vitest'
 import { type Codec, json } from '../../../src/index.ts'
-import { errorOf, staged } from '../groups/stage.ts'
-import { Order, ordersOf, storedIds, toArray, withIds } from './stage.ts'
+import { errorOf, toArray } from '../../support/promises.ts'
+import { staged } from '../groups/stage.ts'
+import { Order, ordersOf, storedIds, withIds } from './stage.ts'
 
 describe('topic.send', () => {
   it(

@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { toCreateTopicOptions } from '../../../src/client/typed/create-options.ts'
 import { bytes, type Codec, json, text, type VltavaError } from '../../../src/index.ts'
-import { errorOf, staged } from '../groups/stage.ts'
-import { Order, ordersOf, storedIds, toArray, withIds } from './stage.ts'
+import { errorOf, toArray } from '../../support/promises.ts'
+import { staged } from '../groups/stage.ts'
+import { Order, ordersOf, storedIds, withIds } from './stage.ts'
 
 describe('topic.create', () => {
   it.each([

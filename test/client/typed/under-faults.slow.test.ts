@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import { PermanentError } from '../../../src/index.ts'
 import { simulate } from '../../../src/testing/index.ts'
+import { errorOf } from '../../support/promises.ts'
 import { sweepSeeds } from '../../support/sweeps.ts'
-import { errorOf } from '../groups/stage.ts'
 import { ordersOf } from './stage.ts'
 
 const BILLING = { topic: 'orders', group: 'billing' } as const

@@ -1,4 +1,5 @@
 // A value arrives unchanged, or in a form that the guide names, or its send is refused.
+
 import { runInNewContext } from 'node:vm'
 import fc from 'fast-check'
 import { Packr } from 'msgpackr/pack'
@@ -7,8 +8,8 @@ import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { recordFromJson } from '../../../src/cli/records/record-json.ts'
 import { bytes, type Codec, json, msgpack, text, type WorkerRecord } from '../../../src/index.ts'
-import { errorOf, staged } from '../groups/stage.ts'
-import { toArray } from './stage.ts'
+import { errorOf, toArray } from '../../support/promises.ts'
+import { staged } from '../groups/stage.ts'
 
 const HALF = '🐎'.slice(0, 1)
 const stored = (codec: Codec<unknown, never>, value: unknown) =>

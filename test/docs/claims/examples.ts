@@ -1,7 +1,8 @@
 // The `@example` blocks of the source, which the API reference and editors show.
+
 import { expect } from 'vitest'
 import { bytes, type Codec, msgpack, PermanentError, text } from '../../../src/client/node.ts'
-import { toArray } from '../../client/typed/stage.ts'
+import { toArray } from '../../support/promises.ts'
 import type { Claim, Claims } from '../samples/claims.ts'
 import { deadLetters, fill, hasStarted, prints, stored } from '../samples/fixtures.ts'
 import type { Check } from '../samples/stage.ts'

@@ -1,9 +1,10 @@
 // Stops a process before each of its file operations in turn and looks at what the next one finds: after a kill, after a
 // power loss that loses all that was not synced, and after ones that lose parts of it by chance.
+
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import { type MemoryFileSystem, randomPowerLoss } from '../../../src/io/storage/files/memory-file-system.ts'
-import { settled } from './append/gated-disk.ts'
+import { nextTurn } from '../../support/promises.ts'
 import { memoryDisk } from './memory-disk.ts'
 
 export interface CrashSweep<State> {
@@ -34,7 +35,7 @@ export async function sweepCrashes<State>(sweep: CrashSweep<State>): Promise<num
     const state = sweep.state()
     const ended = await Promise.race([sweep.run(disk, state), crashed.promise])
     // Work that needs no further file operation still happens: the process stops at the operation, not before it.
-    await settled()
+    await nextTurn()
     await checkAll(sweep, { disk, state, crashAt })
     if (ended !== 'crashed') return crashAt - 1
   }

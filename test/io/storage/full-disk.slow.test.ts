@@ -1,4 +1,5 @@
 // Logs and their directory on a disk that is full, at any moment and in any place.
+
 import { describe, expect, it } from 'vitest'
 import { posixError } from '../../../src/io/storage/files/file-system.ts'
 import type { FileOperation, MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
@@ -8,7 +9,8 @@ import type { PartitionLog } from '../../../src/io/storage/partition-log/partiti
 import { partitionKey } from '../../../src/model/ids.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
-import { GatedDisk, settled } from './append/gated-disk.ts'
+import { nextTurn } from '../../support/promises.ts'
+import { GatedDisk } from './append/gated-disk.ts'
 import {
   CREATE,
   EXISTING,
@@ -163,7 +165,7 @@ describe('full disk', () => {
               // The next look at the disk finds room again.
               for (let i = 0; i < 6; i++) {
                 clock.advance(1_000)
-                await settled()
+                await nextTurn()
               }
             }
           }
@@ -243,14 +245,14 @@ describe('full disk', () => {
     expect(texts.length).toBeGreaterThan(100)
     expect((await disk.space(PATH)).availableBytes).toBeGreaterThan(5_000)
     clock.advance(1_000)
-    await settled()
+    await nextTurn()
     expect(await append(partition, 'y'.repeat(2_000))).toBe('DISK_FULL')
     clock.advance(1_000)
-    await settled()
+    await nextTurn()
     // Something else fills it beyond the limit.
     disk.capacityBytes = 199_000
     clock.advance(1_000)
-    await settled()
+    await nextTurn()
     expect(directory.readOnlyReason).toMatch(/9\d % full/)
     expect(log.named('disk-full')).toHaveLength(1)
     expect(await textsOf(partition)).toEqual(texts)
@@ -261,7 +263,7 @@ describe('full disk', () => {
     // Room again: it goes on without a restart.
     disk.capacityBytes = 400_000
     clock.advance(1_000)
-    await settled()
+    await nextTurn()
     expect(directory.readOnlyReason).toBeNull()
     await partition.appendAsLeader(batchOf({ text: 'more' }), 7).written
     expect(failures).toEqual([])
@@ -318,7 +320,7 @@ describe('full disk', () => {
     disk.capacityBytes = null
     for (let i = 0; i < 6; i++) {
       clock.advance(1_000)
-      await settled()
+      await nextTurn()
     }
     expect(await append(log, 'd')).toBe('written')
     await log.flush()

@@ -1,4 +1,5 @@
 // The lock of a data directory whose volume is shared by containers or machines.
+
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import { readLockOwnerPid } from '../../../src/io/storage/directory/lock-owner.ts'
@@ -7,7 +8,7 @@ import { OverlayFileSystem } from '../../../src/io/storage/files/file-system-vie
 import type { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
 import type { LogDirectoryOptions } from '../../../src/io/storage/log-directory.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
-import { settled } from './append/gated-disk.ts'
+import { nextTurn } from '../../support/promises.ts'
 import { CREATE, fill, type OpenedDirectory, openDirectory, P0, PATH } from './directory-fixtures.ts'
 import { batchOf, cpu } from './fixtures.ts'
 import { memoryDisk } from './memory-disk.ts'
@@ -64,7 +65,7 @@ class Volume {
       (opened) => Object.assign(node, { opened }),
       (error: unknown) => Object.assign(node, { error: String(error) }),
     )
-    await settled()
+    await nextTurn()
     return node
   }
 }
@@ -72,7 +73,7 @@ class Volume {
 async function run(ms: number, ...nodes: readonly Node[]): Promise<void> {
   for (let passedMs = 0; passedMs < ms; passedMs += 250) {
     for (const { clock } of nodes) clock.advance(250)
-    await settled()
+    await nextTurn()
   }
 }
 
@@ -217,7 +218,7 @@ describe('log directory: the lease', () => {
       for (const { clock } of nodes.slice(1)) clock.advance(10_000)
       for (let turns = random.below(1_500); turns > 0; turns--) await Promise.resolve()
       nodes[0]!.clock.advance(10_000)
-      await settled()
+      await nextTurn()
       const writers = nodes.filter(({ opened }) => opened?.failures.length === 0)
       expect(writers.length, `seed ${seed}`).toBeLessThanOrEqual(1)
       winners.add(nodes.indexOf(writers[0]!))

@@ -12,7 +12,8 @@ import { HaltingFileSystem } from '../../../src/testing/cluster/node-storage.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { MemoryMachine, MemoryProcess } from '../../../src/testing/process/memory-process.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
-import { eio, GatedDisk, settled } from './append/gated-disk.ts'
+import { nextTurn } from '../../support/promises.ts'
+import { eio, GatedDisk } from './append/gated-disk.ts'
 import { sweepCrashes } from './crash-sweep.ts'
 import {
   CREATE,
@@ -371,12 +372,12 @@ describe('log directory: partitions', () => {
       const clock = new ManualClock()
       await deleted(disk, clock)
       clock.advance(59_999)
-      await settled()
+      await nextTurn()
       const [name] = disk.peekNames(TOPIC_PATH)
       expect(name).toMatch(/^0\..*\.deleted$/)
       expect(disk.peekNames(`${TOPIC_PATH}/${name}`)).toContain('00000000000000000000.log')
       clock.advance(1)
-      await settled()
+      await nextTurn()
       expect(disk.peekNames(`${PATH}/topics`)).toEqual([])
     })
 
@@ -389,10 +390,10 @@ describe('log directory: partitions', () => {
       const { directory } = await open(killed, { clock })
       expect(directory.partitions()).toEqual([])
       clock.advance(39_999)
-      await settled()
+      await nextTurn()
       expect(killed.peekNames(TOPIC_PATH)).toHaveLength(1)
       clock.advance(1)
-      await settled()
+      await nextTurn()
       expect(killed.peekNames(`${PATH}/topics`)).toEqual([])
     })
 
@@ -404,7 +405,7 @@ describe('log directory: partitions', () => {
       expect(log.logEndOffset).toBe(0)
       await log.appendAsLeader(batchOf({ text: 'b' }), 2).written
       clock.advance(60_000)
-      await settled()
+      await nextTurn()
       expect(disk.peekNames(TOPIC_PATH)).toEqual(['0'])
       expect(await textsOf(log)).toEqual(['b'])
     })
@@ -417,11 +418,11 @@ describe('log directory: partitions', () => {
       const { totalBytes, availableBytes } = await disk.space(PATH)
       disk.capacityBytes = totalBytes - availableBytes
       clock.advance(1_000)
-      await settled()
+      await nextTurn()
       expect(disk.peekNames(TOPIC_PATH)).toEqual(['1'])
       disk.capacityBytes = 1
       clock.advance(1_000)
-      await settled()
+      await nextTurn()
       await directory.deletePartition(P1)
       expect(disk.peekNames(`${PATH}/topics`)).toEqual([])
     })

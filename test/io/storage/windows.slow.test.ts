@@ -1,11 +1,13 @@
 // Paths of Windows, and files that a reader has open while storage renames them.
+
 import { describe, expect, it } from 'vitest'
 import { baseNameOf, directoryOf, joinPath } from '../../../src/io/storage/files/file-system.ts'
 import { detectLayout } from '../../../src/io/storage/inspect/directory-layout.ts'
 import { dump } from '../../../src/io/storage/inspect/file-dump.ts'
 import { verifyLog } from '../../../src/io/storage/inspect/log-verifier.ts'
 import { VerificationIssueList } from '../../../src/io/storage/inspect/verification-issues.ts'
-import { GatedDisk, settled } from './append/gated-disk.ts'
+import { nextTurn } from '../../support/promises.ts'
+import { GatedDisk } from './append/gated-disk.ts'
 import { sweepCrashes } from './crash-sweep.ts'
 import { CREATE, fill, KEY0, names, openDirectory, P0 } from './directory-fixtures.ts'
 import { cpu, joined, LOG_PATH, openTestLog, segmentPath } from './fixtures.ts'
@@ -62,7 +64,7 @@ describe('open files', () => {
     await gated.held(pattern)
     gated.holdNoMore()
     const compacting = compact(log)
-    await settled()
+    await nextTurn()
     expect(gated.disk.peek(segmentPath(0))).not.toEqual(before)
     gated.open()
     expect(joined(await reading)).toEqual(joined(await log.read(request)))
@@ -83,7 +85,7 @@ describe('open files', () => {
     expect(disk.peek(segmentPath(0, 'log.2.deleted'))).not.toBeNull()
     const restarted = disk.afterKill()
     await openTestLog(restarted, { settings: { ...COMPACTING, fileDeleteDelayMs: 0 } })
-    await settled()
+    await nextTurn()
     expect((await names(restarted, LOG_PATH)).filter((name) => name.endsWith('.deleted'))).toEqual([])
   })
 

@@ -1,23 +1,22 @@
 import { describe, expect, it } from 'vitest'
 import { electLeadersApi } from '../../../src/formats/kafka-wire/apis/replicas.ts'
-import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
 import { VirtualKafka } from '../transactions/virtual-kafka.ts'
 
 describe('ElectLeaders', () => {
   it('an unclean election, and the first replica has the least -> the longest log leads', async () => {
     const kafka = await new VirtualKafka({ 'log.journal.bytes': 0 }).start()
-    const { virtual } = kafka
-    const { nodes } = virtual.cluster
-    const topic = await VirtualTopic.create(virtual, { name: 'lazy', configs: { 'flush.messages': '1000' } })
+    const { stage } = kafka
+    const { nodes } = stage
+    const topic = await stage.createTopic({ name: 'lazy', configs: { 'flush.messages': '1000' } })
     await topic.untilFull()
-    const first = virtual.cluster.node(topic.image.replicas[0]!)
+    const first = stage.node(topic.image.replicas[0]!)
     await topic.send(['a'])
     first.kill()
     await topic.send(['b'])
     for (const node of nodes) if (node !== first) node.kill()
     first.start()
     for (const node of nodes) if (node !== first) node.start()
-    await virtual.untilAllReady()
+    await stage.untilAllReady()
     expect(topic.image.leader).toBeNull()
 
     const request = { electionType: 1, topicPartitions: null }

@@ -8,9 +8,9 @@ import { KafkaGroup } from './kafka-group.ts'
 /** Connects at the moment when every broker has the topic in its metadata, and none has a log of it. */
 export async function connectDuringCreation(latencyMultiplier: number) {
   const group = new WiredGroup({ 'offsets.topic.num.partitions': 1 })
-  const { virtual } = group
-  const { nodes } = virtual.cluster
-  await virtual.untilAllReady()
+  const { stage } = group
+  const { nodes } = stage
+  await stage.untilAllReady()
   const slowDown = (factor: number) => {
     for (const { disk } of nodes) disk.faults = { ...HEALTHY_DISK, latencyMultiplier: factor }
   }
@@ -18,10 +18,10 @@ export async function connectDuringCreation(latencyMultiplier: number) {
   const brokers = nodes.map(({ server }) => server!.broker!)
   const { groups } = brokers[0]!
   groups.find(groupId, { create: true }).catch((error: unknown) => expect.unreachable(String(error)))
-  await virtual.until(() => brokers.every(({ registry }) => registry.pendingLogCount === 1))
+  await stage.until(() => brokers.every(({ registry }) => registry.pendingLogCount === 1))
   // A broker publishes the metadata ahead of its logs only if they are slow to create.
   slowDown(200)
-  await virtual.until(() => brokers.every(({ image }) => image.topicIds.has(OFFSETS_TOPIC)))
+  await stage.until(() => brokers.every(({ image }) => image.topicIds.has(OFFSETS_TOPIC)))
   const { brokerId } = await groups.find(groupId, { create: false })
   slowDown(latencyMultiplier)
   const connect = (isCoordinator: boolean) =>

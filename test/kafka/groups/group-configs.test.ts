@@ -20,7 +20,7 @@ it('set through either protocol -> native and Kafka members follow, also at the 
     'group.consumer.min.heartbeat.interval.ms': 100,
   }).start()
   const set = { [SESSION]: '3s', [HEARTBEAT]: '400' }
-  await group.virtual.done(group.admin.groups.alterConfigs({ group: groupId, set }))
+  await group.stage.done(group.admin.groups.alterConfigs({ group: groupId, set }))
   group.coordinator.losePower()
   await group.follow()
   const kafka = new KafkaGroup(group)
@@ -30,8 +30,8 @@ it('set through either protocol -> native and Kafka members follow, also at the 
   expect(native.sessionTimeoutMs).toBe(3_000)
   const other = { ...group.heartbeatOf('native'), groupId: `${groupId}bb` }
   expect((await group.wire.ask(groupHeartbeat, other)).sessionTimeoutMs).toBe(45_000)
-  await group.virtual.pass(3_100)
-  expect((await group.virtual.done(group.admin.groups.describe(groupId))).members).toEqual([])
+  await group.stage.pass(3_100)
+  expect((await group.stage.done(group.admin.groups.describe(groupId))).members).toEqual([])
 })
 
 it("Kafka's config APIs -> set, replace and describe them as Kafka does", async () => {

@@ -23,7 +23,6 @@ import {
 } from '../../../src/formats/kafka-wire/apis/group-offsets.ts'
 import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
 import { expectRefusal, groupId, WiredGroup } from '../../broker/groups/wired-group.ts'
-import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
 import { ASSIGNMENT, JOIN, JOIN_848, KafkaGroup, SUBSCRIPTION } from './kafka-group.ts'
 
 const FETCH = { groupId, topics: [{ name: 'orders', partitionIndexes: [0, 1, 0] }] }
@@ -68,24 +67,24 @@ describe('classic groups', () => {
       { committedOffset: 4, committedLeaderEpoch: 0, metadata: 'kůň' },
       { committedOffset: -1, metadata: '', errorCode: 0 },
     ])
-    await group.virtual.pass(6_100)
+    await group.stage.pass(6_100)
     expect(await kafka.beat(memberId)).toBe(25)
   })
 
   it('a coordinator that is cut off -> hands out no assignment, and later sends waiting members away', async () => {
     const [group, kafka] = await start()
-    const { virtual, coordinator, others } = group
+    const { stage, coordinator, others } = group
     const join = { ...JOIN, sessionTimeoutMs: 60_000 }
     const { memberId } = await kafka.ask(joinGroupApi, join, 0)
     for (const { name } of others) {
-      virtual.network.blockOneWay(name, coordinator.name)
-      virtual.network.blockOneWay(coordinator.name, name)
+      stage.network.blockOneWay(name, coordinator.name)
+      stage.network.blockOneWay(coordinator.name, name)
     }
     const synced = kafka.send(syncGroupApi, { groupId, memberId, generationId: 1 })
     const joined = kafka.send(joinGroupApi, join, 0)
-    expect((await virtual.done(synced)).errorCode).toBe(15)
-    virtual.network.heal()
-    expect([15, 16]).toContain((await virtual.done(joined)).errorCode)
+    expect((await stage.done(synced)).errorCode).toBe(15)
+    stage.network.heal()
+    expect([15, 16]).toContain((await stage.done(joined)).errorCode)
     expect(await kafka.beat(memberId)).toBe(16)
   })
 
@@ -122,7 +121,7 @@ describe('classic groups', () => {
 
   it('the tools of both protocols -> show it; once it is empty, native members take it over and are shown too', async () => {
     const [group, kafka] = await start()
-    const { virtual, admin } = group
+    const { stage, admin } = group
     const memberId = await kafka.lead()
     await kafka.commit(memberId, 1)
     const listed = async (type: string): Promise<unknown> =>
@@ -135,10 +134,10 @@ describe('classic groups', () => {
       DESCRIBED,
     ])
     expect(codes((await kafka.ask(consumerGroupDescribeApi, { groupIds: [groupId] })).groups)).toEqual([69])
-    expect(await virtual.done(admin.groups.list())).toEqual([
+    expect(await stage.done(admin.groups.list())).toEqual([
       { group: groupId, kind: 'classic', state: 'stable', members: 1 },
     ])
-    expect(await virtual.done(admin.groups.describe(groupId))).toMatchObject({
+    expect(await stage.done(admin.groups.describe(groupId))).toMatchObject({
       assignor: 'sticky',
       verdict: 'ok',
       lag: 6,
@@ -147,12 +146,12 @@ describe('classic groups', () => {
         { memberId, lag: null },
       ],
     })
-    const { body } = await virtual.done(new MetricsEndpoint(group.coordinator.server!).scrape())
+    const { body } = await stage.done(new MetricsEndpoint(group.coordinator.server!).scrape())
     const metered = String(body).match(/(?<=^kafka_consumergroup_(members|lag|group_sum_lag)\{.*\} ).*/gm)
     expect(metered).toEqual(['1', '6', '6'])
 
     await expectRefusal(group.beat('native'), 'INCONSISTENT_GROUP_PROTOCOL', 'classic')
-    await expectRefusal(virtual.done(admin.groups.reset({ group: groupId, to: 'end' })), 'NON_EMPTY_GROUP')
+    await expectRefusal(stage.done(admin.groups.reset({ group: groupId, to: 'end' })), 'NON_EMPTY_GROUP')
     expect((await kafka.beat848('new', 0, JOIN_848)).errorCode).toBe(69)
     expect(codes((await kafka.ask(offsetDeleteApi, DELETE)).topics[0]!.partitions)).toEqual([86, 3])
     expect(codes((await kafka.ask(deleteGroupsApi, { groupsNames: [groupId] })).results)).toEqual([68])
@@ -162,7 +161,7 @@ describe('classic groups', () => {
     ).toEqual([0, 25])
     expect([await group.beat('native'), await group.offsets()]).toEqual([[0, 1], [4]])
     expect([(await kafka.ask(joinGroupApi, JOIN)).errorCode, await kafka.beat(memberId)]).toEqual([23, 25])
-    expect(virtual.events).toContain('group-member-refused')
+    expect(stage.events).toContain('group-member-refused')
     expect(await listed('Consumer')).toMatchObject([{ groupId }])
     expect((await kafka.ask(describeGroupsApi, { groups: [groupId] }, 0)).groups).toMatchObject([DESCRIBED])
     expect((await kafka.ask(consumerGroupDescribeApi, { groupIds: [groupId] })).groups).toMatchObject([
@@ -191,9 +190,9 @@ describe('KIP-848', () => {
     ])
     expect(await kafka.commit('a', 1, { partitionIndex: 1 })).toBe(113)
     kafka.close()
-    await group.virtual.pass(1_100)
+    await group.stage.pass(1_100)
     const next = await failOver(group)
-    await group.virtual.pass(10_100)
+    await group.stage.pass(10_100)
     expect(await next.beat848('b', 2, { rebalanceTimeoutMs: 60_000 })).toMatchObject(assigned(1))
     await next.beat848('a', -1)
     expect(await next.beat848('b', 2)).toMatchObject(assigned(0, 1))
@@ -218,7 +217,7 @@ describe('KIP-848', () => {
     expect((await kafka.beat848('a', 1, { ...JOIN_848, subscribedTopicNames })).errorCode).toBe(0)
     group.topics = ['refunds']
     await group.beat('native')
-    const { members } = await group.virtual.done(group.admin.groups.describe(groupId))
+    const { members } = await group.stage.done(group.admin.groups.describe(groupId))
     expect(members.map(({ topics }) => topics)).toEqual([odd, ['refunds']])
     group.topics = ['refunds#old']
     await expect(group.beat('native')).rejects.toMatchObject({ code: 'INVALID_TOPIC' })
@@ -232,14 +231,14 @@ describe('KIP-848', () => {
         (await to.send(consumerGroupHeartbeatApi, { groupId, ...JOIN_848, subscribedTopicRegex })).errorCode,
       ).toBe(128)
     const topics = async (): Promise<unknown> =>
-      (await group.virtual.done(group.admin.groups.describe(groupId))).members[0]!.topics
+      (await group.stage.done(group.admin.groups.describe(groupId))).members[0]!.topics
     await refuse(before, '(?=x)')
     await before.beat848('a', 0, {
       ...JOIN_848,
       subscribedTopicNames: ['named'],
       subscribedTopicRegex: '(?i)(.*)*S',
     })
-    for (const name of ['refunds', `s${'x'.repeat(99)}`]) await VirtualTopic.create(group.virtual, { name })
+    for (const name of ['refunds', `s${'x'.repeat(99)}`]) await group.stage.createTopic({ name })
     const kafka = await failOver(group)
     await refuse(kafka, 'a{999}b{999}')
     const { memberEpoch } = await kafka.beat848('a', 1)
@@ -275,14 +274,14 @@ it('a group that only commits -> takes any offset as Kafka does, and goes with i
 it('the topic is deleted -> no committed offset; it is recreated -> offset 0, so that no client starts at its end', async () => {
   const [group, kafka] = await start()
   const committed = async (topics: typeof FETCH.topics | null): Promise<readonly number[]> => {
-    await group.virtual.pass(200)
+    await group.stage.pass(200)
     const response = await kafka.ask(offsetFetchApi, { groupId, topics }, 7)
     return response.topics.flatMap(({ partitions }) => partitions.map((one) => one.committedOffset))
   }
   await kafka.commit('', -1, { committedOffset: 5 })
-  await group.virtual.done(group.admin.deleteTopic('orders'))
+  await group.stage.done(group.admin.deleteTopic('orders'))
   expect([await committed(FETCH.topics), await committed(null)]).toEqual([[-1, -1], []])
-  await VirtualTopic.create(group.virtual, { name: 'orders', partitions: 2 })
+  await group.stage.createTopic({ name: 'orders', partitions: 2 })
   expect(await committed(FETCH.topics)).toEqual([0, 0])
 })
 
@@ -303,9 +302,9 @@ it('offsets by topic id -> the same offsets as by name; the id of a deleted topi
   const stored = [{ topicId, partitions: [{ partitionIndex: 1, committedOffset: 7, errorCode: 0 }] }]
   expect([await fetch([...byId, ...byId]), await fetch(null)]).toMatchObject([stored, stored])
   expect(await group.offsets()).toEqual([7])
-  await group.virtual.done(group.admin.deleteTopic('orders'))
-  await VirtualTopic.create(group.virtual, { name: 'orders', partitions: 2 })
-  await group.virtual.pass(200)
+  await group.stage.done(group.admin.deleteTopic('orders'))
+  await group.stage.createTopic({ name: 'orders', partitions: 2 })
+  await group.stage.pass(200)
   expect(await commit()).toEqual([100, 100])
   expect(await fetch(byId)).toMatchObject([
     { topicId, partitions: [{ committedOffset: -1, errorCode: 100 }] },

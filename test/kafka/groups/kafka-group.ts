@@ -98,7 +98,7 @@ export class KafkaGroup implements KafkaClientConnection, KafkaRouter {
   }
 
   ask<A extends KafkaApi>(api: A, sent: Sent<A>, version?: number): Promise<Received<A>> {
-    return this.#group.virtual.done(this.send(api, sent, version))
+    return this.#group.stage.done(this.send(api, sent, version))
   }
 
   /** Becomes the only classic member. @returns its id */

@@ -50,7 +50,7 @@ describe('acquiring and acknowledging', () => {
   it('cancelled jobs -> a waiting one is left out of its batch, and a held one is acknowledged but does not come again', async () => {
     await queue.write(4)
     const member = await queue.member('a')
-    const { client } = kafka.virtual.cluster.client()
+    const client = kafka.stage.newClient()
     const topic = client.topic(queue.name, { value: text() })
     const cancel = (offset: number) =>
       kafka.run(() =>
@@ -186,7 +186,7 @@ describe('share sessions', () => {
     member.epoch = 0
     expect(await member.acquire({ maxWaitMs: 0 })).toEqual([])
     first.disconnect()
-    await kafka.virtual.pass(100)
+    await kafka.stage.pass(100)
     expect(await member.acknowledge([[0, 0, ACCEPT]])).toBe(0)
   })
 
@@ -282,7 +282,7 @@ describe('errors', () => {
       expect(queue.nowMs - startMs).toBeGreaterThan(ERROR_RESPONSE_DELAY_MS - 1)
     }
     await member.join(queue.coordinator, queue.name)
-    await kafka.virtual.pass(2_000)
+    await kafka.stage.pass(2_000)
     expect(await member.acquire()).toEqual(['0:0-0#1'])
   })
 
@@ -332,14 +332,14 @@ it('Q-01: the state cannot be stored -> no accept is confirmed, not even a repea
   const member = await queue.member('a')
   expect(await member.acquire({ maxRecords: 1 })).toEqual(['0:0-0#1'])
   const leader = kafka.leaderOf(0)
-  const others = kafka.virtual.cluster.nodes.filter((node) => node !== leader)
+  const others = kafka.stage.nodes.filter((node) => node !== leader)
   for (const node of others) node.losePower()
   const failed = await member.fetch({ topics: member.topics([[0, 0, ACCEPT]]) })
   expect(acquiredIn(failed)).toEqual([])
   expect([6, 7]).toContain(partitionsOf(failed)[0]!.acknowledgeErrorCode)
   expect([6, 7, 121]).toContain(await member.acknowledge([[0, 0, ACCEPT]]))
   for (const node of others) node.start()
-  await kafka.virtual.untilAllReady()
+  await kafka.stage.untilAllReady()
 })
 
 it('JOB-21: a limit of 2, and a consumer that is busy with a record -> its backlog keeps no permit from another partition', async () => {

@@ -67,7 +67,7 @@ describe('ShareGroupHeartbeat', () => {
     expect(await beat({ memberEpoch, subscribedTopicNames: [queue.name] })).toMatchObject({ assignment })
     await join('b')
     // The assignor pauses between its runs.
-    await queue.kafka.virtual.pass(100)
+    await queue.kafka.stage.pass(100)
     const changed = await beat({ memberEpoch })
     expect(changed.assignment!.topicPartitions[0]!.partitions.length).toBeLessThan(3)
     expect((await beat({ memberEpoch })).assignment, 'after a lost response').toEqual(changed.assignment)

@@ -3,7 +3,7 @@ import { produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { batchOf, record } from '../../formats/record/batches.ts'
-import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
+import type { VirtualTopic } from '../../support/stage.ts'
 import { type VirtualConnection, VirtualKafka } from '../transactions/virtual-kafka.ts'
 import { WireMember } from './wire-member.ts'
 
@@ -23,7 +23,7 @@ export class VirtualQueue {
   }
 
   get nowMs(): number {
-    return this.kafka.virtual.kernel.nowMs
+    return this.kafka.stage.nowMs
   }
 
   async start(): Promise<this> {
@@ -31,20 +31,20 @@ export class VirtualQueue {
     await kafka.start()
     // This creates the topic. The response has no node, because virtual brokers advertise no Kafka listener.
     await kafka.connect().call(findCoordinatorApi, 3, { key: 'any' })
-    this.#offsetsTopic = await VirtualTopic.find(kafka.virtual, OFFSETS_TOPIC)
+    this.#offsetsTopic = await kafka.stage.findTopic(OFFSETS_TOPIC)
     return this
   }
 
   /** Lets tests share a cluster. */
   async next(configs: Readonly<Record<string, string>> = {}): Promise<void> {
     const { kafka } = this
-    const { cluster } = kafka.virtual
+    const { cluster } = kafka.stage
     await kafka.nextTopic()
     const { client } = cluster.client()
     const set = { 'share.auto.offset.reset': 'earliest', ...configs }
     await kafka.run(() => client.admin.groups.alterConfigs({ group: this.name, set }))
     await kafka.run(() => client.close())
-    await kafka.virtual.pass(200)
+    await kafka.stage.pass(200)
     this.coordinatorNode = this.#offsetsTopic.leaders[0]!
     this.coordinator = kafka.connect(this.coordinatorNode)
   }

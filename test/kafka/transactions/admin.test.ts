@@ -16,7 +16,7 @@ const kafka = new VirtualKafka()
 beforeAll(() => kafka.start())
 afterEach(() => {
   vi.restoreAllMocks()
-  expect(kafka.virtual.failures).toEqual([])
+  expect(kafka.stage.failures).toEqual([])
 })
 
 const coordinator = () => kafka.coordinator.server!.broker!.transactions
@@ -34,10 +34,10 @@ describe('descriptions', () => {
     done = await kafka.producer(2, 'done')
     await kafka.producer(2, 'idle')
     await open.write('a', [0, 2])
-    await kafka.virtual.pass(2_000)
+    await kafka.stage.pass(2_000)
     await done.write('b')
     await done.end('commit')
-    await kafka.virtual.pass(100)
+    await kafka.stage.pass(100)
   })
 
   it.each([
@@ -91,7 +91,7 @@ describe('descriptions', () => {
   })
 
   it('DescribeProducers on each replica -> the start of the open transaction, and the epoch of the last coordinator', async () => {
-    for (const node of kafka.virtual.cluster.nodes) {
+    for (const node of kafka.stage.nodes) {
       const { topics } = await kafka
         .connect(node)
         .call(describeProducersApi, 0, { topics: [{ name: kafka.topic.name, partitionIndexes: [0] }] })
@@ -167,7 +167,7 @@ describe('WriteTxnMarkers', () => {
       await producer.write('next')
       await producer.end('commit')
       expect(await kafka.read()).toEqual(['next'])
-      expect(kafka.virtual.events).toContain('hanging-transaction-aborted')
+      expect(kafka.stage.events).toContain('hanging-transaction-aborted')
     },
   )
 

@@ -14,7 +14,7 @@ describe('late and repeated requests', () => {
   beforeEach(() => kafka.nextTopic())
   afterEach(() => {
     vi.restoreAllMocks()
-    expect(kafka.virtual.failures).toEqual([])
+    expect(kafka.stage.failures).toEqual([])
   })
 
   describe.each(OUTCOMES)('after a transaction ended with %s', (outcome) => {
@@ -30,7 +30,7 @@ describe('late and repeated requests', () => {
         await producer.write('first')
         const delayed = producer.snapshot()
         await producer.end(outcome)
-        await kafka.virtual.pass(100)
+        await kafka.stage.pass(100)
         for (const partition of [0, 1]) expect(await delayed.send('late', { partition })).toBe(errorCode)
         expect([await kafka.read(0), await kafka.read(1)]).toEqual([first, []])
       },
@@ -108,7 +108,7 @@ describe('late and repeated requests', () => {
     'TX-12: begun under protocol %i, committed already: %s -> EndTxn 4 from older and newer connections commits',
     async (protocol, isCommitted) => {
       const older = kafka.connect()
-      await kafka.virtual.pass(10)
+      await kafka.stage.pass(10)
       const producer = await kafka.producer(protocol)
       await producer.write('checkpoint', PARTITIONS)
       const resumed = producer.snapshot()
@@ -143,12 +143,12 @@ describe.each([1, 2] as const)('TX-13: protocol %i', (protocol) => {
   it.each<[string, (kafka: VirtualKafka) => void]>([
     [
       'the coordinator is cut off',
-      ({ virtual, coordinator, others }) => virtual.network.partition([names([coordinator]), names(others)]),
+      ({ stage, coordinator, others }) => stage.network.partition([names([coordinator]), names(others)]),
     ],
     [
       'the acknowledgements of the decision are lost',
-      ({ virtual, coordinator, others }) => {
-        for (const name of names(others)) virtual.network.blockOneWay(name, coordinator.name)
+      ({ stage, coordinator, others }) => {
+        for (const name of names(others)) stage.network.blockOneWay(name, coordinator.name)
       },
     ],
     [
@@ -165,21 +165,21 @@ describe.each([1, 2] as const)('TX-13: protocol %i', (protocol) => {
     ],
   ])('%s -> only "ask again" until the commit succeeds, in every partition', async (_, inject) => {
     const kafka = await new VirtualKafka().start()
-    const { virtual } = kafka
+    const { stage } = kafka
     const producer = await kafka.producer(protocol)
     await producer.write('once', PARTITIONS)
     const commit = () => producer.snapshot().end('commit')
     inject(kafka)
     for (const code of [await commit(), await commit()]) expect([0, 14, 15, 16, 51]).toContain(code)
-    virtual.network.heal()
-    for (const node of virtual.cluster.nodes) {
+    stage.network.heal()
+    for (const node of stage.nodes) {
       node.disk.faults = HEALTHY_DISK
       if (node.server === null) node.start()
     }
-    await virtual.pass(10_000)
+    await stage.pass(10_000)
     producer.coordinator = kafka.connect()
     expect(await commit()).toBe(0)
     await kafka.expectEverywhere(['once'])
-    expect(virtual.failures).toEqual([])
+    expect(stage.failures).toEqual([])
   })
 })

@@ -15,12 +15,12 @@ const kafka = new VirtualKafka()
 let groups: Caller
 
 beforeAll(async () => {
-  const { virtual, coordinator } = await kafka.start()
-  const { brokerId } = await virtual.done(coordinator.server!.broker!.groups.find(groupId, { create: true }))
-  groups = kafka.connect(virtual.cluster.node(brokerId))
+  const { stage, coordinator } = await kafka.start()
+  const { brokerId } = await stage.done(coordinator.server!.broker!.groups.find(groupId, { create: true }))
+  groups = kafka.connect(stage.node(brokerId))
 })
 beforeEach(() => kafka.nextTopic())
-afterEach(() => expect(kafka.virtual.failures).toEqual([]))
+afterEach(() => expect(kafka.stage.failures).toEqual([]))
 
 async function commitOffset(
   { identity }: WireProducer,
@@ -125,7 +125,7 @@ describe('every version', () => {
       const producer = await kafka.producer(protocol)
       await producer.init({ transactionTimeoutMs: 1_000 })
       await producer.write('slow')
-      await kafka.virtual.pass(3_000)
+      await kafka.stage.pass(3_000)
       expect([await producer.send('late'), await producer.end('commit'), await producer.init()]).toEqual([
         47,
         errorCode,

@@ -1,4 +1,5 @@
 // The Kafka listeners of three brokers on virtual time: everything from the frames inward.
+
 import { expect } from 'vitest'
 import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
 import { concatBytes } from '../../../src/base/bytes.ts'
@@ -14,8 +15,7 @@ import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
 import type { TransactionVersion } from '../../../src/model/transactions/transaction.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { cpu } from '../../formats/record/batches.ts'
-import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
-import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
+import { Stage, type VirtualTopic } from '../../support/stage.ts'
 import type { Received, Sent } from '../kafka-socket.ts'
 import { type Caller, WireProducer } from './wire-producer.ts'
 
@@ -65,7 +65,7 @@ export class VirtualSocket implements FrameStream {
 }
 
 export class VirtualKafka {
-  readonly virtual: VirtualCluster
+  readonly stage: Stage
   /** Each broker leads one of its partitions. */
   topic!: VirtualTopic
   #stateTopic!: VirtualTopic
@@ -74,7 +74,7 @@ export class VirtualKafka {
   #isTimeRunning = false
 
   constructor(settings: Readonly<Record<string, string | number>> = {}) {
-    this.virtual = new VirtualCluster({
+    this.stage = new Stage({
       seed: 1,
       nodes: 3,
       settings: { 'offsets.topic.num.partitions': 1, 'transaction.state.log.num.partitions': 1, ...settings },
@@ -82,20 +82,19 @@ export class VirtualKafka {
   }
 
   async start(): Promise<this> {
-    const { virtual } = this
-    for (const node of virtual.cluster.nodes) node.start()
-    await virtual.untilAllReady()
-    await this.connect(virtual.cluster.node(1)).call(findCoordinatorApi, 3, { keyType: 1, key: 'any' })
+    const { stage } = this
+    await stage.start()
+    await this.connect(stage.node(1)).call(findCoordinatorApi, 3, { keyType: 1, key: 'any' })
     await this.nextTopic()
-    this.#stateTopic = await VirtualTopic.find(virtual, TRANSACTIONS_TOPIC)
+    this.#stateTopic = await stage.findTopic(TRANSACTIONS_TOPIC)
     return this
   }
 
   /** Lets tests share a cluster: the topic's name is also the default transactional id. */
   async nextTopic(): Promise<void> {
     const name = `orders-${this.#topicCount++}`
-    this.topic = await VirtualTopic.create(this.virtual, { name, partitions: PARTITIONS.length })
-    await this.virtual.pass(200)
+    this.topic = await this.stage.createTopic({ name, partitions: PARTITIONS.length })
+    await this.stage.pass(200)
   }
 
   get coordinator(): SimulatedNode {
@@ -103,7 +102,7 @@ export class VirtualKafka {
   }
 
   get others(): readonly SimulatedNode[] {
-    return this.virtual.cluster.nodes.filter((node) => node !== this.coordinator)
+    return this.stage.nodes.filter((node) => node !== this.coordinator)
   }
 
   leaderOf(partition: number): SimulatedNode {
@@ -116,7 +115,7 @@ export class VirtualKafka {
     if (this.#isTimeRunning) return await work()
     this.#isTimeRunning = true
     try {
-      return await this.virtual.done(work(), 120_000)
+      return await this.stage.done(work(), 120_000)
     } finally {
       this.#isTimeRunning = false
     }
@@ -152,7 +151,7 @@ export class VirtualKafka {
 
   /** The values that a read_committed consumer gets, once markers had time to arrive. "(open)" stands for an open transaction. */
   async read(partition = 0): Promise<string[]> {
-    await this.virtual.pass(100)
+    await this.stage.pass(100)
     const topics = [{ topic: this.topic.name, partitions: [{ partition, partitionMaxBytes: 2 ** 20 }] }]
     const { responses } = await this.connect(this.leaderOf(partition)).call(fetchApi, 12, {
       isolationLevel: 1,

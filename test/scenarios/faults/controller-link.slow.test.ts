@@ -1,23 +1,23 @@
 // A broker loses its link to the active controller, and no other link.
+
 import { describe, expect, it } from 'vitest'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
-import { VirtualTopic } from '../virtual-topic.ts'
+import { type Stage, startStage } from '../../support/stage.ts'
 
 type Role = 'a pure broker' | 'a voter'
 type Failure = 'goes silent' | 'is reset' | 'loses one direction'
 
 /** Nodes 1 to 3 vote, and all four are brokers. */
 class Story {
-  readonly virtual: VirtualCluster
+  readonly stage: Stage
   readonly active: SimulatedNode
   readonly victim: SimulatedNode
   /** The voters that can relay. */
   readonly others: readonly SimulatedNode[]
 
-  private constructor(virtual: VirtualCluster, role: Role) {
-    const { nodes } = virtual.cluster
-    this.virtual = virtual
+  private constructor(stage: Stage, role: Role) {
+    const { nodes } = stage
+    this.stage = stage
     this.active = nodes.find(({ server }) => server?.controller?.isActive)!
     const inactive = nodes.slice(0, 3).filter((node) => node !== this.active)
     this.victim = role === 'a voter' ? inactive[0]! : nodes[3]!
@@ -25,12 +25,10 @@ class Story {
   }
 
   static async begin(seed: number, role: Role): Promise<Story> {
-    const virtual = new VirtualCluster({ seed, nodes: 4, voters: 3 })
-    for (const node of virtual.cluster.nodes) node.start()
-    await virtual.untilAllReady()
-    await virtual.pass(1_000)
-    virtual.events.length = 0
-    return new Story(virtual, role)
+    const stage = await startStage({ seed, nodes: 4, voters: 3 })
+    await stage.pass(1_000)
+    stage.events.length = 0
+    return new Story(stage, role)
   }
 
   get isRelayed(): boolean {
@@ -42,7 +40,7 @@ class Story {
   }
 
   fail(failure: Failure, other: SimulatedNode = this.active): void {
-    const { network } = this.virtual
+    const { network } = this.stage
     const [a, b] = [this.victim.name, other.name]
     if (failure === 'goes silent') network.partition([[a], [b]])
     else if (failure === 'loses one direction') network.blockOneWay(b, a)
@@ -65,27 +63,27 @@ describe('the link between a broker and the active controller', () => {
     'of %s %s -> it is never fenced, follows the metadata, and returns to the direct link',
     async (role, failure, seed) => {
       const story = await Story.begin(seed, role)
-      const { virtual, victim } = story
+      const { stage, victim } = story
       story.fail(failure)
-      await virtual.pass(8_000)
+      await stage.pass(8_000)
       expect(story.isRelayed).toBe(true)
       // The victim forwards the command, and responds when it has the new topic.
       const request = { name: 't', partitions: 1, replicationFactor: 1 }
-      const { client } = virtual.cluster.client({ name: 'near' })
-      virtual.network.partition([
+      const client = stage.newClient({ name: 'near' })
+      stage.network.partition([
         ['near'],
-        virtual.cluster.nodes.filter((node) => node !== victim).map(({ name }) => name),
+        stage.nodes.filter((node) => node !== victim).map(({ name }) => name),
       ])
-      await virtual.done(client.admin.createTopic(request))
+      await stage.done(client.admin.createTopic(request))
       expect(victim.server!.broker!.image.topicIds.has('t')).toBe(true)
-      await virtual.done(client.close())
-      virtual.network.heal()
-      await virtual.until(() => !story.isRelayed, 10_000)
-      await virtual.pass(8_000)
+      await stage.done(client.close())
+      stage.network.heal()
+      await stage.until(() => !story.isRelayed, 10_000)
+      await stage.pass(8_000)
       expect(story.isRelayed).toBe(false)
       expect(victim.isReady).toBe(true)
-      expect(virtual.events).not.toContain('broker-fenced')
-      expect(virtual.failures).toEqual([])
+      expect(stage.events).not.toContain('broker-fenced')
+      expect(stage.failures).toEqual([])
     },
   )
 
@@ -93,54 +91,54 @@ describe('the link between a broker and the active controller', () => {
     'of %s %s, and it is killed -> fenced after the grace; its next run registers through the relay',
     async (role, failure, seed) => {
       const story = await Story.begin(seed, role)
-      const { virtual, victim } = story
+      const { stage, victim } = story
       story.fail(failure)
-      await virtual.until(() => story.isRelayed)
-      await virtual.pass(600)
+      await stage.until(() => story.isRelayed)
+      await stage.pass(600)
       victim.kill()
-      expect(await virtual.until(() => story.isFenced)).toBeLessThan(400)
+      expect(await stage.until(() => story.isFenced)).toBeLessThan(400)
       victim.start()
-      await virtual.untilAllReady()
+      await stage.untilAllReady()
       expect(story.isRelayed).toBe(true)
-      expect(virtual.failures).toEqual([])
+      expect(stage.failures).toEqual([])
     },
   )
 
   it('of a leader -> its changes of the ISR and its controlled shutdown reach the controller', async () => {
     const story = await Story.begin(21, 'a pure broker')
-    const { virtual, victim, others } = story
-    const topic = await VirtualTopic.create(virtual, { name: 't' })
-    const { client } = virtual.cluster.client()
+    const { stage, victim, others } = story
+    const topic = await stage.createTopic({ name: 't' })
+    const client = stage.newClient()
     const replicas = [victim.id, ...others.map(({ id }) => id)]
-    await virtual.done(client.admin.reassignPartitions([{ topic: 't', partition: 0, replicas }]))
-    await virtual.until(() => topic.image.reassignment === null && topic.image.leader === victim.id, 600_000)
+    await stage.done(client.admin.reassignPartitions([{ topic: 't', partition: 0, replicas }]))
+    await stage.until(() => topic.image.reassignment === null && topic.image.leader === victim.id, 600_000)
     story.fail('goes silent')
-    await virtual.until(() => story.isRelayed)
+    await stage.until(() => story.isRelayed)
     others[0]!.stop()
-    await virtual.until(() => others[0]!.currentIncarnation === null)
+    await stage.until(() => others[0]!.currentIncarnation === null)
     others[0]!.start()
     // Only the leader can propose that the replica joins again.
     await topic.untilFull()
     expect(topic.image.leader).toBe(victim.id)
     expect((await topic.send(['a'])).acknowledged).toEqual(['a'])
     victim.stop()
-    await virtual.until(() => topic.image.leader !== victim.id)
+    await stage.until(() => topic.image.leader !== victim.id)
     expect(story.isFenced).toBe(false)
-    expect(virtual.failures).toEqual([])
+    expect(stage.failures).toEqual([])
   })
 
   it.each([0, 1])(
     'and then its link to voter %i of the two others -> the last voter relays',
     async (index) => {
       const story = await Story.begin(22, 'a pure broker')
-      const { virtual, others } = story
+      const { stage, others } = story
       story.fail('goes silent')
-      await virtual.until(() => story.isRelayed)
+      await stage.until(() => story.isRelayed)
       story.fail('goes silent', others[index])
-      await virtual.pass(15_000)
+      await stage.pass(15_000)
       expect(story.isRelayed).toBe(true)
       expect(story.isFenced).toBe(false)
-      expect(virtual.failures).toEqual([])
+      expect(stage.failures).toEqual([])
     },
   )
 })

@@ -1,6 +1,7 @@
 // All links are cut for some seconds. Messages in flight then wait for TCP, which tries ever more rarely.
+
 import { describe, expect, it } from 'vitest'
-import { VirtualCluster } from '../virtual-cluster.ts'
+import { startStage } from '../../support/stage.ts'
 
 const PARTITIONS = 6
 /** Virtual milliseconds from the end of the cut until each partition has acknowledged a record again. */
@@ -8,12 +9,10 @@ const BACK_MAX_MS = 2_000
 
 /** A cluster with a producer that always has one record under way for each partition. */
 async function writingCluster(seed: number) {
-  const virtual = new VirtualCluster({ seed, nodes: 3, backsOff: true })
-  const { cluster, kernel } = virtual
-  for (const node of cluster.nodes) node.start()
-  await virtual.untilAllReady()
+  const stage = await startStage({ seed, nodes: 3, backsOff: true })
+  const { cluster, kernel } = stage
   const { client } = cluster.client({ name: 'writer' })
-  await virtual.done(client.admin.createTopic({ name: 't', partitions: PARTITIONS, replicationFactor: 3 }))
+  await stage.done(client.admin.createTopic({ name: 't', partitions: PARTITIONS, replicationFactor: 3 }))
   const producer = client.producer()
   const acknowledged = new Set<number>()
   const failures: unknown[] = []
@@ -30,10 +29,10 @@ async function writingCluster(seed: number) {
   /** Resolves with the virtual milliseconds until each partition has acknowledged a record from now on. */
   const untilAcknowledged = (): Promise<number> => {
     acknowledged.clear()
-    return virtual.until(() => acknowledged.size === PARTITIONS, 60_000)
+    return stage.until(() => acknowledged.size === PARTITIONS, 60_000)
   }
   await untilAcknowledged()
-  return { virtual, untilAcknowledged, failures }
+  return { stage, untilAcknowledged, failures }
 }
 
 describe('a network that was cut', () => {
@@ -43,22 +42,22 @@ describe('a network that was cut', () => {
     [8_000, 1],
     [12_000, 3],
   ])('all links for %i ms (seed %i) -> acknowledgements are back within two seconds', async (cutMs, seed) => {
-    const { virtual, untilAcknowledged, failures } = await writingCluster(seed)
-    virtual.network.partition([...virtual.cluster.nodes.map(({ name }) => [name]), ['writer']])
-    await virtual.pass(cutMs)
-    virtual.network.heal()
+    const { stage, untilAcknowledged, failures } = await writingCluster(seed)
+    stage.network.partition([...stage.nodes.map(({ name }) => [name]), ['writer']])
+    await stage.pass(cutMs)
+    stage.network.heal()
     expect(await untilAcknowledged()).toBeLessThan(BACK_MAX_MS)
-    expect([...virtual.failures, ...failures]).toEqual([])
+    expect([...stage.failures, ...failures]).toEqual([])
   })
 
   it('a node that stalls, on a network that is sound -> its connections stay', async () => {
-    const { virtual, untilAcknowledged, failures } = await writingCluster(4)
-    const node = virtual.cluster.nodes[0]!
+    const { stage, untilAcknowledged, failures } = await writingCluster(4)
+    const node = stage.nodes[0]!
     node.pause()
-    await virtual.pass(2_500)
+    await stage.pass(2_500)
     node.resume()
     await untilAcknowledged()
-    expect(virtual.events).not.toContain('connection-replaced')
+    expect(stage.events).not.toContain('connection-replaced')
     expect(failures).toEqual([])
   })
 })

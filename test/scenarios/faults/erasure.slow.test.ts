@@ -1,27 +1,23 @@
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { text } from '../../../src/index.ts'
 import { KeyIndex } from '../../../src/io/storage/keys/key-index.ts'
 import { DATA_DIR } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { keySamples } from '../../broker/keys/key-samples.ts'
-import { toArray } from '../../client/typed/stage.ts'
 import { filesContaining } from '../../io/storage/file-search.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
-import { VirtualTopic } from '../virtual-topic.ts'
+import { toArray } from '../../support/promises.ts'
+import { startStage } from '../../support/stage.ts'
 
 const HOUR_MS = 3_600_000
 
 async function start(configs = {}) {
   const settings = { 'log.cleaner.backoff.ms': 500, 'log.journal.checkpoint.interval.ms': 1_000 }
-  const virtual = new VirtualCluster({ seed: 1, nodes: 3, voters: 3, settings })
-  onTestFinished(() => expect(virtual.failures).toEqual([]))
-  const { cluster } = virtual
-  for (const node of cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  const run = <T>(work: Promise<T>) => virtual.done(work, 90_000)
+  const stage = await startStage({ seed: 1, nodes: 3, voters: 3, settings })
+  const { cluster } = stage
+  const run = <T>(work: Promise<T>) => stage.done(work, 90_000)
   const { client } = cluster.client()
   const topic = client.topic('t', { value: text() })
   await run(topic.create({ keyIndex: true, partitions: 1, replicationFactor: 3, configs }))
-  const log = await VirtualTopic.find(virtual, 't')
+  const log = await stage.findTopic('t')
   await run(
     topic.sendAll([
       { key: 'ada', value: 'secret' },
@@ -30,7 +26,7 @@ async function start(configs = {}) {
   )
   const leader = cluster.node(log.image.leader!)
   return {
-    ...{ virtual, run, client, topic, log, leader },
+    ...{ stage, run, client, topic, log, leader },
     followers: cluster.nodes.filter((node) => node !== leader),
     nodesWith: (value: string) =>
       cluster.nodes
@@ -54,7 +50,7 @@ async function start(configs = {}) {
       }
       // After a jump, brokers trust their clocks once a record agrees, and check that every ten seconds.
       await run(topic.append('clock', ['tick']))
-      await virtual.pass(13_000)
+      await stage.pass(13_000)
     },
   }
 }
@@ -73,7 +69,7 @@ it.each([
 ])(
   'HTTP-14: a broker is down during the erasure, and the topic %s -> no file of the three has the value',
   async (_, configs) => {
-    const { virtual, run, topic, followers, nodesWith, history, skip } = await start(configs)
+    const { stage, run, topic, followers, nodesWith, history, skip } = await start(configs)
     const down = followers[0]!
     expect(nodesWith('secret')).toEqual([1, 2, 3])
     down.kill()
@@ -87,8 +83,8 @@ it.each([
       pending: [{ brokerId: down.id, reason: 'unreachable' }],
     })
     down.start()
-    await virtual.untilAllReady()
-    await virtual.pass(13_000)
+    await stage.untilAllReady()
+    await stage.pass(13_000)
     expect(nodesWith('secret')).toEqual([])
     expect(nodesWith('kept')).toEqual([1, 2, 3])
     expect(await run(topic.erasureStatus('ada', { offset }))).toMatchObject({ complete: true })
@@ -97,7 +93,7 @@ it.each([
 )
 
 it('a repair copies the value from a replica that has not erased it yet -> hidden, and erased again', async () => {
-  const { virtual, run, topic, log, leader, followers, nodesWith, history, skip } = await start()
+  const { stage, run, topic, log, leader, followers, nodesWith, history, skip } = await start()
   for (const node of followers) vi.spyOn(log.replicaOn(node)!.log.compaction, 'erase').mockResolvedValue(null)
   await run(topic.erase('ada'))
   await skip(13 * HOUR_MS)
@@ -106,11 +102,11 @@ it('a repair copies the value from a replica that has not erased it yet -> hidde
   const held = vi.spyOn(compaction, 'erase').mockResolvedValue(null)
   leader.disk.fileSystem.flip(files.segments.all[0]!.path, 66, 1)
   await run(health.scrub(async () => {}))
-  await virtual.until(() => health.corruptRanges.length === 0)
+  await stage.until(() => health.corruptRanges.length === 0)
   expect(nodesWith('secret')).toContain(leader.id)
   expect(await history('ada')).toEqual([])
   held.mockRestore()
-  await virtual.pass(2_000)
+  await stage.pass(2_000)
   expect(nodesWith('secret')).not.toContain(leader.id)
 })
 
@@ -133,19 +129,19 @@ it('a replica cannot erase -> health warns once the time is over', async () => {
 })
 
 it('a replica was moved away -> pending until its files are removed', async () => {
-  const { virtual, run, client, topic, leader, followers, nodesWith, skip } = await start({
+  const { stage, run, client, topic, leader, followers, nodesWith, skip } = await start({
     'file.delete.delay.ms': '25000',
   })
   await run(topic.erase('ada'))
   await run(
     client.admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [leader.id, followers[0]!.id] }]),
   )
-  await virtual.pass(1_000)
+  await stage.pass(1_000)
   await skip(13 * HOUR_MS)
   expect((await run(topic.erasureStatus('ada')))!.pending).toEqual([
     { brokerId: followers[1]!.id, reason: 'other-file', path: expect.stringMatching(/\.deleted$/) },
   ])
-  await virtual.pass(15_000)
+  await stage.pass(15_000)
   expect(await run(topic.erasureStatus('ada'))).toMatchObject({ complete: true })
   expect(nodesWith('secret')).toEqual([])
 })
@@ -162,10 +158,10 @@ it('the index is behind a marker -> a read by key waits for it', async () => {
 })
 
 it("another reader follows the key -> the broker's cache of its new records does not return them", async () => {
-  const { virtual, run, topic, history } = await start()
+  const { stage, run, topic, history } = await start()
   const stream = topic.records({ keys: ['eve'] })
   const first = stream[Symbol.asyncIterator]().next()
-  await virtual.pass(500)
+  await stage.pass(500)
   const { offset } = await run(topic.append('eve', ['secret']))
   expect((await run(first)).value).toMatchObject({ value: 'secret' })
   await run(topic.erase('eve'))
@@ -174,22 +170,20 @@ it("another reader follows the key -> the broker's cache of its new records does
 })
 
 it("the marker's time is a year ahead -> erased all the same, by the monotonic clock", async () => {
-  const virtual = new VirtualCluster({
+  const stage = await startStage({
     seed: 1,
     nodes: 1,
     voters: 1,
     settings: { 'log.cleaner.erase.max.lag.ms': HOUR_MS / 2 },
   })
-  const node = virtual.cluster.node(1)
-  node.start()
-  await virtual.untilAllReady()
-  const topic = virtual.cluster.client().client.topic('t', { value: text() })
-  await virtual.done(topic.create({ keyIndex: true, partitions: 1 }))
-  await virtual.done(topic.append('ada', ['secret']))
+  const node = stage.node(1)
+  const topic = stage.newClient().topic('t', { value: text() })
+  await stage.done(topic.create({ keyIndex: true, partitions: 1 }))
+  await stage.done(topic.append('ada', ['secret']))
   node.currentIncarnation!.clock.jumpWall(8_760 * HOUR_MS)
-  await virtual.done(topic.erase('ada'))
+  await stage.done(topic.erase('ada'))
   node.currentIncarnation!.clock.jumpWall(-8_760 * HOUR_MS)
   expect(filesContaining(node.disk.fileSystem, DATA_DIR, ['secret'])).not.toEqual([])
-  await virtual.pass(16 * 60_000)
+  await stage.pass(16 * 60_000)
   expect(filesContaining(node.disk.fileSystem, DATA_DIR, ['secret'])).toEqual([])
 })

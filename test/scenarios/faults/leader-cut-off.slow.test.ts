@@ -1,14 +1,14 @@
 // A leader that is cut off from a part of the cluster: from its followers, from the controllers, or from both.
+
 import { describe, expect, it } from 'vitest'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
-import { lines, VirtualTopic } from '../virtual-topic.ts'
+import { isActiveController, lines, Stage, type VirtualTopic } from '../../support/stage.ts'
 
 const LAG_TIME_MS = 2_000
 const settings = { 'replica.lag.time.max.ms': LAG_TIME_MS }
 
 interface Cast {
-  readonly virtual: VirtualCluster
+  readonly stage: Stage
   readonly topic: VirtualTopic
   readonly leader: SimulatedNode
   readonly followers: readonly SimulatedNode[]
@@ -16,14 +16,13 @@ interface Cast {
 
 /** A partition of three replicas that are none of the given nodes. */
 async function cast(
-  virtual: VirtualCluster,
+  stage: Stage,
   setup: { readonly isFree: (node: SimulatedNode) => boolean; readonly configs?: Record<string, string> },
 ): Promise<Cast> {
-  const { nodes } = virtual.cluster
-  for (const node of nodes) node.start()
-  await virtual.untilAllReady()
+  const { nodes } = stage
+  await stage.start()
   const { configs = {} } = setup
-  const topic = await VirtualTopic.create(virtual, { name: 't', partitions: 4 * nodes.length, configs })
+  const topic = await stage.createTopic({ name: 't', partitions: 4 * nodes.length, configs })
   const free = new Set(nodes.filter((node) => setup.isFree(node)).map(({ id }) => id))
   const controller = nodes.find(({ server }) => server?.controller?.isActive)!
   const { partitions } = controller.server!.controller!.image.topics.get(topic.id)!
@@ -32,35 +31,33 @@ async function cast(
   await topic.untilFull()
   const [leader] = topic.leaders
   const followers = nodes.filter((node) => node !== leader && topic.replicaOn(node) !== null)
-  return { virtual, topic, leader: leader!, followers }
+  return { stage, topic, leader: leader!, followers }
 }
 
-const isController = ({ server }: SimulatedNode): boolean => server?.controller?.isActive === true
-
-function separate(virtual: VirtualCluster, a: SimulatedNode, others: readonly SimulatedNode[]): void {
-  virtual.network.partition([[a.name], others.map(({ name }) => name)])
+function separate(stage: Stage, a: SimulatedNode, others: readonly SimulatedNode[]): void {
+  stage.network.partition([[a.name], others.map(({ name }) => name)])
 }
 
 /** The contents of the replicas, one text for each. */
-function logEnds({ topic, virtual }: Cast): number[] {
-  return virtual.cluster.nodes.flatMap((node) => topic.replicaOn(node)?.log.logEndOffset ?? [])
+function logEnds({ topic, stage }: Cast): number[] {
+  return stage.nodes.flatMap((node) => topic.replicaOn(node)?.log.logEndOffset ?? [])
 }
 
 describe('REP-39: five nodes, a leader without its followers', () => {
   it('REP-39: min.insync.replicas 2 -> it acknowledges nothing alone; when it dies one of the others leads, nothing is lost', async () => {
-    const virtual = new VirtualCluster({ seed: 39, nodes: 5, settings })
-    const story = await cast(virtual, { isFree: (node) => !isController(node) })
+    const stage = new Stage({ seed: 39, nodes: 5, settings })
+    const story = await cast(stage, { isFree: (node) => !isActiveController(node) })
     const { topic, leader, followers } = story
     const { acknowledged } = await topic.send(lines('before', 5))
     expect(acknowledged).toHaveLength(5)
 
     // Nor do the others reach each other: one of them would lead instead.
-    separate(virtual, leader, followers)
-    separate(virtual, followers[0]!, [followers[1]!])
+    separate(stage, leader, followers)
+    separate(stage, followers[0]!, [followers[1]!])
     // The first finds the in-sync set as it was, waits, and is not acknowledged either.
     const early = await topic.send(['early'], { deliveryTimeoutMs: 1_000, requestTimeoutMs: 500 })
     expect(early).toMatchObject({ acknowledged: [], errors: [{ code: 'DELIVERY_TIMEOUT', definite: false }] })
-    await virtual.until(() => topic.replicaOn(leader)!.leader!.stateMachine.isr.isr.length === 1)
+    await stage.until(() => topic.replicaOn(leader)!.leader!.stateMachine.isr.isr.length === 1)
     expect(topic.image).toMatchObject({ leader: leader.id, isr: [leader.id] })
     expect(topic.image.elr).toHaveLength(2)
     const alone = await topic.send(lines('alone', 3), { deliveryTimeoutMs: 1_000 })
@@ -71,32 +68,32 @@ describe('REP-39: five nodes, a leader without its followers', () => {
     }
 
     leader.kill()
-    await virtual.until(() => followers.some(({ id }) => id === topic.image.leader))
-    virtual.network.heal()
+    await stage.until(() => followers.some(({ id }) => id === topic.image.leader))
+    stage.network.heal()
     expect((await topic.send(['after'])).acknowledged).toEqual(['after'])
     leader.start()
     await topic.untilFull()
     expect(await topic.readAll()).toEqual([...acknowledged, 'after'])
     expect(logEnds(story)).toEqual([6, 6, 6])
-    expect(virtual.failures).toEqual([])
+    expect(stage.failures).toEqual([])
   })
 
   it('REP-39: min.insync.replicas 1 -> it acknowledges alone; when it dies the partition waits for it, and nothing is lost', async () => {
-    const virtual = new VirtualCluster({ seed: 40, nodes: 5, settings })
+    const stage = new Stage({ seed: 40, nodes: 5, settings })
     const configs = { 'min.insync.replicas': '1' }
-    const story = await cast(virtual, { isFree: (node) => !isController(node), configs })
+    const story = await cast(stage, { isFree: (node) => !isActiveController(node), configs })
     const { topic, leader, followers } = story
     await topic.send(lines('before', 5))
-    separate(virtual, leader, followers)
-    separate(virtual, followers[0]!, [followers[1]!])
+    separate(stage, leader, followers)
+    separate(stage, followers[0]!, [followers[1]!])
     // The first waits until the others have lagged for long enough.
     const alone = await topic.send(lines('alone', 3), { requestTimeoutMs: 15_000 })
     expect(alone.acknowledged).toEqual(lines('alone', 3))
     expect(topic.image).toMatchObject({ leader: leader.id, isr: [leader.id], elr: [] })
 
     leader.kill()
-    virtual.network.heal()
-    await virtual.until(() => topic.image.leader === null)
+    stage.network.heal()
+    await stage.until(() => topic.image.leader === null)
     // Both others are alive and well; neither may lead, however long it takes.
     const refused = await topic.send(['nobody'], { deliveryTimeoutMs: 30_000 })
     expect(refused).toMatchObject({
@@ -110,7 +107,7 @@ describe('REP-39: five nodes, a leader without its followers', () => {
     await topic.untilFull()
     expect(await topic.readAll()).toEqual([...lines('before', 5), ...lines('alone', 3)])
     expect(logEnds(story)).toEqual([8, 8, 8])
-    expect(virtual.failures).toEqual([])
+    expect(stage.failures).toEqual([])
   })
 })
 
@@ -118,30 +115,30 @@ describe('REP-40: a leader without controllers', () => {
   it.each(['both ways', 'from the leader on'] as const)(
     'REP-40: cut off from all controllers, %s, but not from followers and clients -> once it is replaced it acknowledges nothing more',
     async (how) => {
-      const virtual = new VirtualCluster({ seed: 42, nodes: 6, voters: 3, settings })
-      const story = await cast(virtual, { isFree: ({ id }) => id > 3 })
+      const stage = new Stage({ seed: 42, nodes: 6, voters: 3, settings })
+      const story = await cast(stage, { isFree: ({ id }) => id > 3 })
       const { topic, leader, followers } = story
-      const voters = virtual.cluster.nodes.slice(0, 3)
+      const voters = stage.nodes.slice(0, 3)
       const before = (await topic.send(lines('before', 5))).acknowledged
       // A client that reaches only the old leader, and so does not hear of another one either.
-      const { client: captive, name } = virtual.cluster.client({ name: 'captive' })
+      const { client: captive, name } = stage.cluster.client({ name: 'captive' })
       const producer = captive.producer()
       const send = (value: string) =>
-        virtual.done(producer.send({ topic: 't', partition: topic.partition, value }))
+        stage.done(producer.send({ topic: 't', partition: topic.partition, value }))
       await send('captive')
-      virtual.network.partition([[name], [...voters, ...followers].map((node) => node.name)])
+      stage.network.partition([[name], [...voters, ...followers].map((node) => node.name)])
 
-      if (how === 'both ways') separate(virtual, leader, voters)
-      else for (const voter of voters) virtual.network.blockOneWay(leader.name, voter.name)
+      if (how === 'both ways') separate(stage, leader, voters)
+      else for (const voter of voters) stage.network.blockOneWay(leader.name, voter.name)
       // No node has noticed yet: the followers hold the record, so this counts.
       await send('during')
 
-      await virtual.until(() => topic.leaders[0] !== leader && topic.leaders.length > 0)
+      await stage.until(() => topic.leaders[0] !== leader && topic.leaders.length > 0)
       const replica = topic.replicaOn(leader)!
       const frozen = replica.highWatermark
       expect(frozen).toBe(7)
       // Its knowledge depends on which way is cut; that it acknowledges nothing does not.
-      const startMs = virtual.kernel.nowMs
+      const startMs = stage.nowMs
       const late = await topic.send(lines('late', 3), {
         client: captive,
         requestTimeoutMs: 500,
@@ -149,7 +146,7 @@ describe('REP-40: a leader without controllers', () => {
       })
       expect(late.acknowledged).toEqual([])
       for (const error of late.errors) expect(error).toMatchObject({ code: 'DELIVERY_TIMEOUT' })
-      expect(virtual.kernel.nowMs - startMs).toBeLessThan(3 * 2_500)
+      expect(stage.nowMs - startMs).toBeLessThan(3 * 2_500)
       if (how === 'both ways') {
         expect(topic.leaders).toContain(leader)
         expect(replica.log.logEndOffset).toBeGreaterThan(frozen)
@@ -159,12 +156,12 @@ describe('REP-40: a leader without controllers', () => {
 
       const after = (await topic.send(lines('after', 5))).acknowledged
       expect(after).toHaveLength(5)
-      virtual.network.heal()
+      stage.network.heal()
       await topic.untilFull()
-      await virtual.until(() => logEnds(story).every((end) => end === 12))
+      await stage.until(() => logEnds(story).every((end) => end === 12))
       expect(topic.leaders).not.toContain(leader)
       expect(await topic.readAll()).toEqual([...before, 'captive', 'during', ...after])
-      expect(virtual.failures).toEqual([])
+      expect(stage.failures).toEqual([])
     },
   )
 })

@@ -1,5 +1,6 @@
 // Broker 2 leads everything, brokers 3 and 4 follow, and node 1 is the only controller. Clients reach all of them.
-import { afterEach, describe, expect, it } from 'vitest'
+
+import { describe, expect, it } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import type { BrokerNode } from '../../../src/broker/broker-node.ts'
@@ -18,21 +19,21 @@ import { partitionKey } from '../../../src/model/ids.ts'
 import { UNRESTRICTED } from '../../../src/security/acl/permissions.ts'
 import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
 import { resolveClientSettings } from '../../client/client-settings.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
+import { type Stage, startStage } from '../../support/stage.ts'
 
-let virtual: VirtualCluster
+let stage: Stage
 let admin: Client['admin']
-const done = <T>(work: Promise<T>): Promise<T> => virtual.done(work, 60_000)
-const broker = (id: number): BrokerNode => virtual.cluster.node(id).server!.broker!
-const clientOf = (id: number): Client => virtual.cluster.client({ bootstrapNodes: [id] }).client
+const done = <T>(work: Promise<T>): Promise<T> => stage.done(work, 60_000)
+const broker = (id: number): BrokerNode => stage.node(id).server!.broker!
+const clientOf = (id: number): Client => stage.newClient({ bootstrapNodes: [id] })
 /** In a new client, whose only connection is to that broker. */
 const open = (name: string, id = 2): Topic<string> => clientOf(id).topic(name, { value: text() })
 const replica = (id: number, name = 't'): Partition =>
   broker(id).registry.find(partitionKey(broker(id).image.topicIds.get(name)!, 0))!
 
 function openReader(): Reader {
-  const { clock } = virtual.cluster.client()
-  const transport = virtual.network.endpoint({ name: 'reader', clock })
+  const { clock } = stage.cluster.client()
+  const transport = stage.network.endpoint({ name: 'reader', clock })
   return new Reader({
     bootstrap: ['ws://node-2:1'],
     environment: {
@@ -50,17 +51,15 @@ function openReader(): Reader {
 
 async function place(topic: string, replicas: number[]): Promise<void> {
   await done(admin.reassignPartitions([{ topic, partition: 0, replicas }]))
-  await virtual.pass(1_500)
+  await stage.pass(1_500)
   await done(admin.electLeaders({ topic }))
-  await virtual.pass(500)
+  await stage.pass(500)
   expect(replica(2, topic).leader).not.toBeNull()
 }
 
 async function start(seed = 1): Promise<void> {
   const settings = { 'offsets.topic.num.partitions': 1, 'min.insync.replicas': 1 }
-  virtual = new VirtualCluster({ seed, nodes: 4, voters: 1, settings })
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
+  stage = await startStage({ seed, nodes: 4, voters: 1, settings })
   admin = clientOf(1).admin
   await done(admin.createTopic({ name: 't', partitions: 1, keyIndex: true }))
   await done(admin.createTopic({ name: 'jobs', partitions: 1 }))
@@ -70,7 +69,7 @@ async function start(seed = 1): Promise<void> {
 }
 
 function cut(side: number[], others = [1, 2, 3, 4].filter((id) => !side.includes(id))): void {
-  virtual.network.partition([side, others].map((ids) => ids.map((id) => virtual.cluster.node(id).name)))
+  stage.network.partition([side, others].map((ids) => ids.map((id) => stage.node(id).name)))
 }
 
 async function startJob(queue: string, lockDuration: '5s' | '60s'): Promise<AbortSignal> {
@@ -90,11 +89,9 @@ async function startJobs(
     return new Promise((resolve) => signal.addEventListener('abort', () => resolve()))
   }
   open('jobs').work(queue, handler, { ...options, deadLetter: false })
-  await virtual.until(() => signals.length > 0)
+  await stage.until(() => signals.length > 0)
   return signals
 }
-
-afterEach(() => expect(virtual.failures).toEqual([]))
 
 describe('leader lease', () => {
   it.each([
@@ -120,14 +117,14 @@ describe('leader lease', () => {
     const send = (i: number): Promise<unknown> => producers[i]!.send({ topic: 'jobs', value: 'v' })
     await done(Promise.all([0, 1, 2].map(send)))
     const signals = [await startJob('short', '5s'), await startJob('long', '60s')]
-    await virtual.until(() => Object.keys(seen).length === 4)
+    await stage.until(() => Object.keys(seen).length === 4)
 
     cut(side, others)
-    const endMs = virtual.kernel.nowMs + 10_000
-    await virtual.until(() => [3, 4].some((id) => !side.includes(id) && replica(id).leader !== null))
+    const endMs = stage.nowMs + 10_000
+    await stage.until(() => [3, 4].some((id) => !side.includes(id) && replica(id).leader !== null))
     send(2).then(() => Object.assign(seen, { pending: 'acknowledged' }), onError)
     await done(open('t', 1).send('new', { key: 'k' }))
-    await virtual.pass(endMs - virtual.kernel.nowMs)
+    await stage.pass(endMs - stage.nowMs)
 
     expect(seen).toEqual({
       stream: 'new',
@@ -145,26 +142,26 @@ describe('leader lease', () => {
     expect((await done(offsets.describeTopic('t'))).partitions[0]!.highWatermark).toBe(2)
     const { logEndOffset } = replica(4, 'jobs').log
     await done(Promise.all([0, 1].map(send)))
-    await virtual.until(() => replica(4, 'jobs').log.logEndOffset === logEndOffset + 2)
+    await stage.until(() => replica(4, 'jobs').log.logEndOffset === logEndOffset + 2)
   })
 
   it('the leader and coordinator is cut off while a job has the only permit -> the queue goes on', async () => {
     await start()
     const signals = await startJobs('q', { lockDuration: '60s', concurrency: 2, globalConcurrency: 1 })
     cut([2])
-    await virtual.until(() => signals.length === 2, 10_000)
+    await stage.until(() => signals.length === 2, 10_000)
     await done(open('jobs', 1).send('next'))
-    await virtual.pass(5_000)
+    await stage.pass(5_000)
     expect(signals.map(({ aborted }) => aborted)).toEqual([true, false])
   })
 
   it("the leader is cut off -> health and metrics say so, and Kafka's clients are sent to a successor", async () => {
     await start()
     cut([2, 3])
-    await virtual.pass(7_000)
+    await stage.pass(7_000)
     const { problems } = await done(admin.cluster.health())
     expect(problems.map(({ code }) => code)).toContain('replicas-cut-off')
-    const { body } = await done(new MetricsEndpoint(virtual.cluster.node(2).server!).scrape())
+    const { body } = await done(new MetricsEndpoint(stage.node(2).server!).scrape())
     expect(String(body)).toContain('\nvltava_replicas_cut_off 3\n')
     expect(broker(2).cutOffCheck.isOutOfService).toBe(true)
 
@@ -199,8 +196,8 @@ describe('leader lease', () => {
       new LeaderHints(services, connection).forError(KAFKA_ERRORS.NOT_LEADER_OR_FOLLOWER, replica(2)),
     ).toEqual({})
 
-    virtual.network.heal()
-    await virtual.until(() => [2, 3].every((id) => broker(id).cutOffCheck.cutOffCount === 0))
+    stage.network.heal()
+    await stage.until(() => [2, 3].every((id) => broker(id).cutOffCheck.cutOffCount === 0))
   })
 
   it('the controller is down, and only the followers have its last change -> nothing is interrupted', async () => {
@@ -210,9 +207,9 @@ describe('leader lease', () => {
     void clientOf(1)
       .admin.createTopic({ name: 'unrelated' })
       .catch(() => {})
-    await virtual.until(() => broker(3).image.metadataOffset > broker(2).image.metadataOffset)
-    virtual.cluster.node(1).kill()
-    await expect(virtual.until(() => replica(2).isCutOff || replica(3).isCutOff, 20_000)).rejects.toThrow(
+    await stage.until(() => broker(3).image.metadataOffset > broker(2).image.metadataOffset)
+    stage.node(1).kill()
+    await expect(stage.until(() => replica(2).isCutOff || replica(3).isCutOff, 20_000)).rejects.toThrow(
       'not within',
     )
     await done(open('t').send('new', { key: 'k' }))
@@ -223,14 +220,14 @@ describe('leader lease', () => {
 
   it('the controller is down, and a follower is away for a while -> the same leader and coordinator resume', async () => {
     await start()
-    virtual.cluster.node(1).kill()
+    stage.node(1).kill()
     cut([4])
     const reset = (): Promise<unknown> =>
       clientOf(2).admin.groups.reset({ group: 'g', to: 'end', topics: ['t'] })
     void reset().catch(() => {})
     const sent = open('t').send('new', { key: 'k' })
-    await virtual.until(() => replica(2).hasSteppedAside)
-    virtual.network.heal()
+    await stage.until(() => replica(2).hasSteppedAside)
+    stage.network.heal()
     await done(sent)
     await done(reset())
     expect(replica(2).highWatermark).toBe(2)
@@ -241,12 +238,12 @@ describe('leader lease', () => {
     const isr = (id: number) => partitionOf(broker(id).image, replica(2))!.isr
     cut([4], [2])
     await done(open('t').send('new', { key: 'k' }))
-    await virtual.until(() => !isr(3).includes(4))
-    virtual.network.heal()
+    await stage.until(() => !isr(3).includes(4))
+    stage.network.heal()
     cut([3], [1])
-    await virtual.until(() => isr(2).includes(4))
+    await stage.until(() => isr(2).includes(4))
     cut([2, 3])
-    await virtual.pass(10_000)
+    await stage.pass(10_000)
     expect(isr(3)).not.toContain(4)
     expect(replica(4).leader).not.toBeNull()
     expect(replica(3).isCutOff).toBe(true)
@@ -255,9 +252,9 @@ describe('leader lease', () => {
   it('the topic of a replaced leader is deleted -> its former followers do not renew the lease', async () => {
     await start()
     cut([2], [1])
-    await virtual.until(() => replica(2).isCutOff)
+    await stage.until(() => replica(2).isCutOff)
     await done(admin.deleteTopic('t'))
-    await virtual.pass(10_000)
+    await stage.pass(10_000)
     expect(replica(2).isCutOff).toBe(true)
   })
 
@@ -265,7 +262,7 @@ describe('leader lease', () => {
     await start()
     await place('t', [2])
     cut([2])
-    await virtual.pass(15_000)
+    await stage.pass(15_000)
     await done(open('t').send('new', { key: 'k' }))
     expect((await done(open('t').get('k')))?.value).toBe('new')
     expect(broker(2).cutOffCheck).toMatchObject({ cutOffCount: 2, isOutOfService: false })
@@ -275,24 +272,24 @@ describe('leader lease', () => {
     await start()
     const getter = open('t')
     await done(getter.get('k'))
-    virtual.cluster.node(2).pause()
-    await virtual.pass(8_000)
+    stage.node(2).pause()
+    await stage.pass(8_000)
     cut([2])
     await done(open('t', 1).send('new', { key: 'k' }))
     const got = getter.get('k')
-    await virtual.pass(50)
-    virtual.cluster.node(2).resume()
+    await stage.pass(50)
+    stage.node(2).resume()
     expect((await done(got))?.value).toBe('new')
   })
 
   it('a leader stalls, and is not replaced -> its locks last', async () => {
     await start()
     const signal = await startJob('q', '60s')
-    virtual.cluster.node(1).kill()
-    virtual.cluster.node(2).pause()
-    await virtual.pass(6_000)
-    virtual.cluster.node(2).resume()
-    await virtual.pass(25_000)
+    stage.node(1).kill()
+    stage.node(2).pause()
+    await stage.pass(6_000)
+    stage.node(2).resume()
+    await stage.pass(25_000)
     expect(signal.aborted).toBe(false)
   })
 })

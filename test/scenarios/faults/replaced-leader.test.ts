@@ -1,36 +1,36 @@
 // A leader that is cut off from the cluster, but not from the clients: it was replaced and does not know.
+
 import { describe, expect, it } from 'vitest'
 import type { StartPosition } from '../../../src/client/cluster/start-position.ts'
 import type { Consumer } from '../../../src/client/consumer/consumer.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
+import { Stage } from '../../support/stage.ts'
 
 const TOPIC = 't'
 
 class ReplacedLeader {
-  readonly virtual: VirtualCluster
+  readonly stage: Stage
   /** The leader epoch of the successor. */
   leaderEpoch = -1
 
   constructor(seed: number) {
-    this.virtual = new VirtualCluster({ seed, nodes: 3 })
+    this.stage = new Stage({ seed, nodes: 3 })
   }
 
   /** Five records by the leader, which is then cut off, and five more by its successor. */
   async happen(): Promise<void> {
-    const { virtual } = this
-    const { nodes } = virtual.cluster
-    for (const node of nodes) node.start()
-    await virtual.untilAllReady()
-    const { client } = virtual.cluster.client()
+    const { stage } = this
+    const { nodes } = stage
+    await stage.start()
+    const client = stage.newClient()
     await this.done(() => client.admin.createTopic({ name: TOPIC, partitions: 1, replicationFactor: 3 }))
     await this.#send(0)
     const old = nodes.find((node) => leaderEpochOf(node) !== null)!
     const others = nodes.filter((node) => node !== old)
     // The lease leaves only a short time for this, and the clients must be safe without it.
     old.server!.broker!.lease.onMetadataFetched(0, Number.POSITIVE_INFINITY)
-    virtual.network.partition([[old.name], others.map(({ name }) => name)])
-    await virtual.until(() => others.some((node) => leaderEpochOf(node) !== null))
+    stage.network.partition([[old.name], others.map(({ name }) => name)])
+    await stage.until(() => others.some((node) => leaderEpochOf(node) !== null))
     await this.#send(5)
     this.leaderEpoch = leaderEpochOf(others.find((node) => leaderEpochOf(node) !== null)!)!
     // The point of the test: it still takes itself for the leader.
@@ -39,7 +39,7 @@ class ReplacedLeader {
 
   /** Lets time go on until it is done. */
   async done<T>(start: () => Promise<T>, look: () => void = () => {}): Promise<T> {
-    const { kernel } = this.virtual
+    const { kernel } = this.stage
     let result: { readonly value: T } | { readonly error: unknown } | null = null
     kernel.schedule(kernel.nowMs, () => {
       start().then(
@@ -51,7 +51,7 @@ class ReplacedLeader {
         },
       )
     })
-    await this.virtual.until(() => {
+    await this.stage.until(() => {
       look()
       return result !== null
     })
@@ -62,14 +62,14 @@ class ReplacedLeader {
 
   /** The records that new clients read from there, each with its own random numbers, and the problems that they met. */
   async readFrom(start: StartPosition): Promise<{ read: string[]; codes: Set<string> }> {
-    const { virtual } = this
+    const { stage } = this
     const codes = new Set<string>()
     const consumers: Consumer[] = []
     const read = await this.done(
       () =>
         Promise.all(
           Array.from({ length: 8 }, async () => {
-            const consumer = virtual.cluster.client().client.consumer({ topic: TOPIC, from: start })
+            const consumer = stage.newClient().consumer({ topic: TOPIC, from: start })
             consumers.push(consumer)
             const { value: record } = await consumer[Symbol.asyncIterator]().next()
             return new TextDecoder().decode(record!.value!)
@@ -88,7 +88,7 @@ class ReplacedLeader {
 
   async #send(first: number): Promise<void> {
     await this.done(async () => {
-      const { client } = this.virtual.cluster.client()
+      const client = this.stage.newClient()
       const producer = client.producer({ requestTimeoutMs: 1_000, deliveryTimeoutMs: 20_000 })
       for (let i = first; i < first + 5; i++) await producer.send({ topic: TOPIC, value: `record ${i}` })
       await producer.close()
@@ -114,6 +114,6 @@ describe('a leader that was replaced and does not know', () => {
     const known = await story.readFrom({ offset: 7, leaderEpoch })
     expect(new Set(known.read)).toEqual(new Set(['record 7']))
     expect([...known.codes].filter((code) => code !== 'UNKNOWN_LEADER_EPOCH')).toEqual([])
-    expect(story.virtual.failures).toEqual([])
+    expect(story.stage.failures).toEqual([])
   })
 })

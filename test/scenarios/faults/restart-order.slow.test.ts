@@ -1,9 +1,9 @@
 // All replicas of a partition go down and come back, in every order and in every way: what was acknowledged is there, or
 // the partition waits. A leader with a short log is never seen, at no event of virtual time.
+
 import { describe, expect, it } from 'vitest'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
-import { lines, VirtualTopic } from '../virtual-topic.ts'
+import { lines, Stage, type VirtualTopic } from '../../support/stage.ts'
 
 const ENDS = ['clean', 'kill', 'lossy'] as const
 type End = (typeof ENDS)[number]
@@ -38,17 +38,17 @@ function end(node: SimulatedNode, how: End): void {
 }
 
 class Restarts {
-  readonly virtual = new VirtualCluster({ seed: 1, nodes: 3 })
+  readonly stage = new Stage({ seed: 1, nodes: 3 })
   /** Of each topic, how many records were acknowledged. */
   readonly #acknowledged = new Map<VirtualTopic, number>()
 
   get nodes(): readonly SimulatedNode[] {
-    return this.virtual.cluster.nodes
+    return this.stage.nodes
   }
 
   async start(): Promise<void> {
     for (const node of this.nodes) node.start()
-    await this.virtual.untilAllReady()
+    await this.stage.untilAllReady()
   }
 
   async send(topic: VirtualTopic, values: readonly string[]): Promise<void> {
@@ -68,9 +68,9 @@ class Restarts {
     })
     await this.#until(() => this.nodes.every(({ currentIncarnation: run }) => run === null))
     for (const id of order) {
-      this.virtual.cluster.node(id).start()
-      const goOnAtMs = this.virtual.kernel.nowMs + 200
-      await this.#until(() => this.virtual.kernel.nowMs >= goOnAtMs)
+      this.stage.node(id).start()
+      const goOnAtMs = this.stage.nowMs + 200
+      await this.#until(() => this.stage.nowMs >= goOnAtMs)
     }
     await this.#until(() => this.nodes.every((node) => node.isReady))
     const { image } = this.nodes.find(({ server }) => server?.controller?.isActive)!.server!.controller!
@@ -83,7 +83,7 @@ class Restarts {
 
   /** Lets time go on, and looks after every event that no broker leads with a log that lacks anything acknowledged. */
   async #until(condition: () => boolean): Promise<void> {
-    await this.virtual.until(() => {
+    await this.stage.until(() => {
       for (const [topic, acknowledged] of this.#acknowledged) {
         for (const node of topic.leaders) {
           const { logEndOffset } = topic.replicaOn(node)!.log
@@ -111,14 +111,14 @@ describe('REP-31: all replicas end and return', () => {
     async ({ order, number }) => {
       const restarts = new Restarts()
       await restarts.start()
-      const synced = await VirtualTopic.create(restarts.virtual, { name: 'synced' })
+      const synced = await restarts.stage.createTopic({ name: 'synced' })
       const sent: string[] = []
       for (const ends of endsBefore(number)) {
         const what = ends.join('-')
         const values = lines(what, 2)
         await restarts.send(synced, values)
         sent.push(...values)
-        const written = await VirtualTopic.create(restarts.virtual, {
+        const written = await restarts.stage.createTopic({
           name: what,
           configs: { 'flush.messages': '1000000', 'flush.ms': '86400000' },
         })
@@ -141,7 +141,7 @@ describe('REP-31: all replicas end and return', () => {
         if (leader !== null) expect(await written.readAll(), what).toEqual(lines('written', 5))
       }
       expect(await synced.readAll()).toEqual(sent)
-      expect(restarts.virtual.failures).toEqual([])
+      expect(restarts.stage.failures).toEqual([])
     },
     120_000,
   )

@@ -9,7 +9,7 @@ import {
   OLD,
   reportedTail,
   stoppedCluster,
-} from './rolled-back-stage.ts'
+} from './rolled-back-disk.ts'
 
 describe.each(['stop', 'kill'] as const)('a rolled-back disk after a %s of all replicas', (how) => {
   it('it leads before the others start -> they keep their records, and one takes over', async () => {
@@ -48,7 +48,7 @@ describe.each(['stop', 'kill'] as const)('a rolled-back disk after a %s of all r
 
 describe('a rolled-back disk lacks records that no checkpoint shows as committed', () => {
   it('they cannot be saved, and the replica is reassigned -> its log is set aside', async () => {
-    const { virtual, admin, topic, old, second, up } = await stoppedCluster('kill', ALONE)
+    const { stage, admin, topic, old, second, up } = await stoppedCluster('kill', ALONE)
     await up(old)
     await topic.send(['fork'])
     second.start()
@@ -58,9 +58,9 @@ describe('a rolled-back disk lacks records that no checkpoint shows as committed
     vi.spyOn(fileSystem, 'open').mockImplementation((path, mode) =>
       path.endsWith('.tail.tmp') ? Promise.reject(full) : open(path, mode),
     )
-    await virtual.until(() => virtual.events.includes('truncation-failed'))
-    await virtual.done(admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [old.id] }]))
-    await virtual.until(() => virtual.events.includes('log-set-aside'))
+    await stage.until(() => stage.events.includes('truncation-failed'))
+    await stage.done(admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [old.id] }]))
+    await stage.until(() => stage.events.includes('log-set-aside'))
     const [path] = second.server!.directory.topicDirectories.setAsidePaths
     expect(await dumpedTexts(fileSystem.snapshot(), `${path}/${'0'.repeat(20)}.log`)).toEqual(ALL)
   })
@@ -68,19 +68,19 @@ describe('a rolled-back disk lacks records that no checkpoint shows as committed
   it.each(['file', 'topic'])(
     'its follower takes over -> they are saved until the %s is deleted',
     async (what) => {
-      const stage = await stoppedCluster('kill')
-      const { virtual, admin, topic, old, second, third, up, down } = stage
-      stage.rollBackThird()
+      const scene = await stoppedCluster('kill')
+      const { stage, admin, topic, old, second, third, up, down } = scene
+      scene.rollBackThird()
       await up(old, third)
       await down('stop', old)
       expect(topic.image.leader).toBe(third.id)
       second.settings = { ...second.settings, 'replica.high.watermark.checkpoint.interval.ms': 1_000 }
-      const path = await expectSaved(stage)
-      await virtual.done<unknown>(
+      const path = await expectSaved(scene)
+      await stage.done<unknown>(
         what === 'file' ? second.disk.fileSystem.remove(path) : admin.deleteTopic('t'),
       )
-      await virtual.pass(2_000)
-      expect(await reportedTail(stage)).toBeUndefined()
+      await stage.pass(2_000)
+      expect(await reportedTail(scene)).toBeUndefined()
       expect(second.disk.fileSystem.peek(path)).toBeNull()
     },
   )
@@ -110,13 +110,13 @@ describe('a rolled-back disk', () => {
   })
 
   it('has committed other records -> an idle group is rewound to them', async () => {
-    const { virtual, committedOffset } = await forkedCluster()
-    await virtual.pass(1_000)
+    const { stage, committedOffset } = await forkedCluster()
+    await stage.pass(1_000)
     expect(await committedOffset()).toBe(OLD.length)
   })
 
   it('wins an unclean election -> a replica that was down through it and later elections follows', async () => {
-    const { virtual, topic, old, second, third, up, down, elect, expectEverywhere } = await forkedCluster()
+    const { stage, topic, old, second, third, up, down, elect, expectEverywhere } = await forkedCluster()
     await up(second)
     await elect(old)
     for (const node of [old, second]) {
@@ -127,7 +127,7 @@ describe('a rolled-back disk', () => {
     await up(third)
     await expectEverywhere([...OLD, 'fork'])
     expect(topic.image.leaderEpoch).toBe(leaderEpoch)
-    expect(virtual.events.filter((event) => event === 'log-conflict')).toHaveLength(1)
+    expect(stage.events.filter((event) => event === 'log-conflict')).toHaveLength(1)
   })
 
   it('wins an unclean election -> after a crash, the old checkpoint does not commit the new records', async () => {
@@ -140,14 +140,14 @@ describe('a rolled-back disk', () => {
   })
 
   it('goes on leading, because no conflict is reported -> a reassignment sets the conflicting log aside', async () => {
-    const { virtual, admin, old, second, up } = await forkedCluster()
+    const { stage, admin, old, second, up } = await forkedCluster()
     second.start()
-    await virtual.until(() => Boolean(second.server?.broker))
+    await stage.until(() => Boolean(second.server?.broker))
     Object.defineProperty(second.server!.broker!.registry.conflicts, 'reports', { value: [] })
     await up(second)
-    await virtual.done(admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [old.id] }]))
-    await virtual.until(() => virtual.events.includes('log-set-aside'))
-    const { notices } = await virtual.done(admin.cluster.health())
+    await stage.done(admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [old.id] }]))
+    await stage.until(() => stage.events.includes('log-set-aside'))
+    const { notices } = await stage.done(admin.cluster.health())
     const kept = notices.find(({ code }) => code === 'unused-logs-kept')
     const path = kept!.message.split(': ').at(-1)
     const segment = second.disk.fileSystem.peek(`${path}/${'0'.repeat(20)}.log`)!
@@ -155,10 +155,10 @@ describe('a rolled-back disk', () => {
   })
 
   it('is the target of a reassignment during the conflict -> the other log stays', async () => {
-    const { virtual, admin, old, second, third, up, ends } = await forkedCluster()
+    const { stage, admin, old, second, third, up, ends } = await forkedCluster()
     await up(second, third)
-    await virtual.done(admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [old.id] }]))
-    await virtual.pass(15_000)
+    await stage.done(admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [old.id] }]))
+    await stage.pass(15_000)
     expect(ends()).toEqual([3, 6, 6])
   })
 })

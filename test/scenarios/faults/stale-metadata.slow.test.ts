@@ -1,37 +1,36 @@
 // The admin client and the metrics while brokers have no contact with an active controller.
+
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
 import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
+import { type Stage, startStage } from '../../support/stage.ts'
 
-let virtual: VirtualCluster
+let stage: Stage
 let client: Client
-const done = <T>(work: Promise<T>): Promise<T> => virtual.done(work, 60_000)
+const done = <T>(work: Promise<T>): Promise<T> => stage.done(work, 60_000)
 
 /** Node 1 is the only controller. */
 beforeEach(async () => {
-  virtual = new VirtualCluster({
+  stage = await startStage({
     seed: 1,
     nodes: 3,
     voters: 1,
     settings: { 'offsets.topic.num.partitions': 1 },
   })
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  client = virtual.cluster.client().client
+  client = stage.newClient()
   await done(client.admin.createTopic({ name: 't', partitions: 3 }))
 })
 
 describe('stale metadata', () => {
   it('one broker is cut off -> results come from the others, and the cluster is counted once', async () => {
-    const { nodes } = virtual.cluster
+    const { nodes } = stage
     const names = nodes.map(({ name }) => name)
-    virtual.network.partition([names.slice(2), names.slice(0, 2)])
-    await virtual.pass(10_000)
+    stage.network.partition([names.slice(2), names.slice(0, 2)])
+    await stage.pass(10_000)
     expect(nodes.map(({ server }) => server!.broker!.isMetadataStale)).toEqual([false, false, true])
     // A new client starts at a random broker.
     for (let i = 0; i < 10; i++) {
-      const brokers = await done(virtual.cluster.client().client.admin.brokers.list())
+      const brokers = await done(stage.newClient().admin.brokers.list())
       expect(brokers.map(({ isStale, isFenced }) => isStale ?? isFenced)).toEqual([false, false, true])
     }
     let metrics = ''
@@ -48,7 +47,7 @@ describe('stale metadata', () => {
     await done(admin.groups.reset({ group: 'g', to: 'end', topics: ['t'] }))
     // With broker 1 in its ISR, the coordinator would step aside.
     await done(admin.reassignPartitions([{ topic: '__consumer_offsets', partition: 0, replicas: [2, 3] }]))
-    await virtual.pass(2_000)
+    await stage.pass(2_000)
     await done(admin.electLeaders({ topic: '__consumer_offsets', election: { kind: 'replica', replica: 2 } }))
     const marks = async (): Promise<unknown> =>
       [
@@ -59,8 +58,8 @@ describe('stale metadata', () => {
         (await done(admin.groups.list()))[0]!,
       ].map(({ isStale }) => isStale)
     expect(await marks()).toEqual(Array(5).fill(undefined))
-    virtual.cluster.node(1).pause()
-    await virtual.pass(4_000)
+    stage.node(1).pause()
+    await stage.pass(4_000)
     expect(await marks()).toEqual(Array(5).fill(true))
     expect((await done(admin.brokers.list())).map(({ isReachable }) => isReachable)).toEqual([
       false,
@@ -72,15 +71,15 @@ describe('stale metadata', () => {
     // For all that broker 2 knows, broker 1 has replaced it.
     await expect(send(1)).rejects.toMatchObject({ code: 'DELIVERY_TIMEOUT' })
     await expect(send('all')).rejects.toMatchObject({ code: 'DELIVERY_TIMEOUT' })
-    virtual.cluster.node(1).resume()
-    await virtual.pass(10_000)
+    stage.node(1).resume()
+    await stage.pass(10_000)
     expect(await marks()).toEqual(Array(5).fill(undefined))
   })
 
   it('a broker starts while there is no controller -> its refusal names the quorum', async () => {
-    for (const node of virtual.cluster.nodes) node.kill()
-    virtual.cluster.node(2).start()
-    await virtual.pass(4_000)
+    for (const node of stage.nodes) node.kill()
+    stage.node(2).start()
+    await stage.pass(4_000)
     await expect(done(client.admin.brokers.list())).rejects.toThrow('majority of the controller quorum')
   })
 })

@@ -1,16 +1,17 @@
 // Scenarios of whole nodes whose disks misbehave. Time is virtual: the same in every run.
+
 import { describe, expect, it } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
 import type { Receipt } from '../../../src/client/common/records.ts'
 import type { Producer } from '../../../src/client/producer/producer.ts'
 import { HEALTHY_DISK } from '../../../src/testing/simulation/simulated-disk.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
+import { type Stage, startStage } from '../../support/stage.ts'
 
 const TOPIC = 't'
 
 interface Running {
-  readonly virtual: VirtualCluster
+  readonly stage: Stage
   readonly client: Client
   readonly producer: Producer
   /** Waits, while virtual time goes on. */
@@ -25,19 +26,9 @@ async function running(options: {
   readonly partitions?: number
   readonly onTrace?: (line: string) => void
 }): Promise<Running> {
-  const virtual = new VirtualCluster(options)
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  const wait = async <T>(work: Promise<T>, limitMs = 60_000): Promise<T> => {
-    let isSettled = false
-    const settle = (): void => {
-      isSettled = true
-    }
-    work.then(settle, settle)
-    await virtual.until(() => isSettled, limitMs)
-    return work
-  }
-  const { client } = virtual.cluster.client()
+  const stage = await startStage(options)
+  const wait = <T>(work: Promise<T>, limitMs = 60_000): Promise<T> => stage.done(work, limitMs)
+  const client = stage.newClient()
   const { minIsr = Math.min(2, options.nodes), partitions = 1 } = options
   await wait(
     client.admin.createTopic({
@@ -48,7 +39,7 @@ async function running(options: {
     }),
   )
   const producer = client.producer({ deliveryTimeoutMs: 60_000 })
-  return { virtual, client, producer, wait }
+  return { stage, client, producer, wait }
 }
 
 function send({ producer }: Running, value: string): Promise<Receipt> {
@@ -70,14 +61,14 @@ async function read({ client, wait }: Running, count: number): Promise<string[]>
   return values
 }
 
-function leaderOf({ virtual }: Running): SimulatedNode {
-  return virtual.cluster.nodes.find(({ server }) =>
+function leaderOf({ stage }: Running): SimulatedNode {
+  return stage.nodes.find(({ server }) =>
     [...server!.broker!.registry.hostedPartitions].some(({ leader }) => leader !== null),
   )!
 }
 
-async function passes({ virtual }: Running, ms: number): Promise<void> {
-  await virtual.kernel.run({ untilMs: virtual.kernel.nowMs + ms })
+async function passes({ stage }: Running, ms: number): Promise<void> {
+  await stage.kernel.run({ untilMs: stage.nowMs + ms })
 }
 
 /** Something else fills the disk to 97 %. */
@@ -99,7 +90,7 @@ describe('a full disk', () => {
   it('STO-16: above the limit -> produces wait, reads and elections go on; with room it goes on without a restart', async () => {
     // No record counts without all three, so that no other broker could lead instead.
     const cluster = await running({ seed: 1, nodes: 3, minIsr: 3 })
-    const { virtual, wait } = cluster
+    const { stage, wait } = cluster
     await wait(send(cluster, 'a'))
     const leader = leaderOf(cluster)
     await fill(cluster, leader)
@@ -111,12 +102,12 @@ describe('a full disk', () => {
     await passes(cluster, 5_000)
     expect(isSent).toBe(false)
     expect(await read(cluster, 1)).toEqual(['a'])
-    expect(virtual.cluster.nodes.every((node) => node.isReady)).toBe(true)
+    expect(stage.nodes.every((node) => node.isReady)).toBe(true)
     leader.disk.fileSystem.capacityBytes = null
     await wait(sending)
     expect(await read(cluster, 2)).toEqual(['a', 'b'])
-    expect(virtual.failures).toEqual([])
-    expect(virtual.logged.filter((line) => !line.includes('disk-full'))).toEqual([])
+    expect(stage.failures).toEqual([])
+    expect(stage.logged.filter((line) => !line.includes('disk-full'))).toEqual([])
   })
 
   it('STO-16: a topic without a limit fills the disk -> a forecast names it, then writes are refused and nothing is lost', async () => {
@@ -151,7 +142,7 @@ describe('a full disk', () => {
 
   it('STO-16: the limit is raised by a setting -> records are taken at the next look, without a restart', async () => {
     const cluster = await running({ seed: 4, nodes: 3, minIsr: 3 })
-    const { virtual, client, wait } = cluster
+    const { stage, client, wait } = cluster
     await wait(send(cluster, 'a'))
     const leader = leaderOf(cluster)
     await fill(cluster, leader)
@@ -161,15 +152,15 @@ describe('a full disk', () => {
     await wait(client.admin.brokers.alterConfigs({ broker: leader.id, set }))
     await wait(sending, 10_000)
     expect(leader.server!.directory.readOnlyReason).toBe(null)
-    expect(virtual.failures).toEqual([])
+    expect(stage.failures).toEqual([])
   })
 
   it('STO-16: a follower above the limit -> leaves the in-sync set, the others acknowledge, and it comes back', async () => {
     const cluster = await running({ seed: 2, nodes: 3, settings: { 'replica.lag.time.max.ms': 2_000 } })
-    const { virtual, wait } = cluster
+    const { stage, wait } = cluster
     await wait(send(cluster, 'a'))
     const leader = leaderOf(cluster)
-    const follower = virtual.cluster.nodes.find((node) => node !== leader)!
+    const follower = stage.nodes.find((node) => node !== leader)!
     const isInSync = (): boolean => {
       for (const { leader: role } of leader.server!.broker!.registry.hostedPartitions)
         if (role !== null) return role.stateMachine.isr.isr.includes(follower.id)
@@ -179,8 +170,8 @@ describe('a full disk', () => {
     await wait(send(cluster, 'b'))
     expect(isInSync()).toBe(false)
     follower.disk.fileSystem.capacityBytes = null
-    await virtual.until(isInSync)
-    expect(virtual.failures).toEqual([])
+    await stage.until(isInSync)
+    expect(stage.failures).toEqual([])
   })
 
   it('STO-16: no node has any room, controllers included -> nothing ends, nothing is lost, and all goes on with room', async () => {
@@ -190,9 +181,9 @@ describe('a full disk', () => {
         nodes,
         settings: { 'log.journal.checkpoint.interval.ms': 100 },
       })
-      const { virtual, client, producer, wait } = cluster
+      const { stage, client, producer, wait } = cluster
       await wait(send(cluster, 'first'))
-      for (const { disk } of virtual.cluster.nodes) disk.faults = { ...HEALTHY_DISK, full: true }
+      for (const { disk } of stage.nodes) disk.faults = { ...HEALTHY_DISK, full: true }
       // The preallocated journal takes records until a checkpoint finds the disk full.
       await wait(send(cluster, 'a'))
       await passes(cluster, 1_000)
@@ -202,13 +193,13 @@ describe('a full disk', () => {
       ignored(client.admin.createTopic({ name: 'other', timeoutMs: 90_000 }).then(count, count))
       await passes(cluster, 20_000)
       expect(answered).toBe(0)
-      expect(virtual.failures).toEqual([])
+      expect(stage.failures).toEqual([])
       expect(await read(cluster, 2)).toEqual(['first', 'a'])
-      for (const { disk } of virtual.cluster.nodes) disk.faults = HEALTHY_DISK
-      await virtual.until(() => answered === 2)
-      await virtual.untilAllReady()
+      for (const { disk } of stage.nodes) disk.faults = HEALTHY_DISK
+      await stage.until(() => answered === 2)
+      await stage.untilAllReady()
       expect(await read(cluster, 3)).toEqual(['first', 'a', 'b'])
-      expect(virtual.failures).toEqual([])
+      expect(stage.failures).toEqual([])
     }
   })
 })
@@ -216,7 +207,7 @@ describe('a full disk', () => {
 describe('a slow disk', () => {
   it('STO-18: the fsyncs of a leader take minutes -> its session lasts, another broker takes the write, and reads are answered', async () => {
     const cluster = await running({ seed: 4, nodes: 3, minIsr: 1 })
-    const { virtual, wait } = cluster
+    const { stage, wait } = cluster
     await wait(send(cluster, 'a'))
     const leader = leaderOf(cluster)
     // How long each takes is drawn; this much longer than a run, whatever the draw.
@@ -228,17 +219,17 @@ describe('a slow disk', () => {
     const epoch = leader.server!.broker!.brokerEpoch
     await passes(cluster, 4_000)
     expect(isSent).toBe(true)
-    const startMs = virtual.kernel.nowMs
+    const startMs = stage.nowMs
     expect(await read(cluster, 1)).toEqual(['a'])
-    expect(virtual.kernel.nowMs - startMs).toBeLessThan(2_000)
+    expect(stage.nowMs - startMs).toBeLessThan(2_000)
     expect(leader.isReady).toBe(true)
     expect(leader.server!.broker!.brokerEpoch).toBe(epoch)
     leader.disk.faults = HEALTHY_DISK
     leader.kill()
     leader.start()
     await wait(sending, 120_000)
-    await virtual.untilAllReady()
-    expect(virtual.failures).toEqual([])
+    await stage.untilAllReady()
+    expect(stage.failures).toEqual([])
   })
 })
 
@@ -249,24 +240,24 @@ describe('many partitions', () => {
       if (line.includes('logs-opened') || line.includes('broker-unfenced')) lines.push(line)
     }
     const cluster = await running({ seed: 5, nodes: 1, partitions: 1_100, onTrace })
-    const { virtual, wait } = cluster
+    const { stage, wait } = cluster
     await wait(send(cluster, 'a'))
-    const [node] = virtual.cluster.nodes
-    await virtual.until(() => node!.server!.broker!.registry.pendingLogCount === 0)
+    const [node] = stage.nodes
+    await stage.until(() => node!.server!.broker!.registry.pendingLogCount === 0)
     node!.kill()
     node!.start()
-    await virtual.until(() => [...(node!.server?.broker?.registry.hostedPartitions ?? [])].length > 100)
+    await stage.until(() => [...(node!.server?.broker?.registry.hostedPartitions ?? [])].length > 100)
     expect(node!.isReady).toBe(false)
     node!.losePower()
     lines.length = 0
     node!.start()
-    await virtual.untilAllReady()
+    await stage.untilAllReady()
     expect(lines.map((line) => / (logs-opened opened=\d+|broker-unfenced)/.exec(line)![1])).toEqual([
       'logs-opened opened=1000',
       'logs-opened opened=1100',
       'broker-unfenced',
     ])
     expect(await read(cluster, 1)).toEqual(['a'])
-    expect(virtual.failures).toEqual([])
+    expect(stage.failures).toEqual([])
   })
 })

@@ -1,6 +1,6 @@
 // The quick file runs only the first seed.
 import { describe, it } from 'vitest'
-import { checkTakeover } from './stuck-disk-stage.ts'
+import { checkTakeover } from './stuck-disk.ts'
 
 describe('the disk of the active controller is stuck', () => {
   it.each([2, 3])(

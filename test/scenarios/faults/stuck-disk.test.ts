@@ -1,6 +1,6 @@
 // A disk that answers, but next to never.
 import { describe, it } from 'vitest'
-import { checkTakeover } from './stuck-disk-stage.ts'
+import { checkTakeover } from './stuck-disk.ts'
 
 describe('RAFT-36: the disk of the active controller is stuck', () => {
   it.each([1])(

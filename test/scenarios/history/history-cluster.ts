@@ -23,8 +23,8 @@ export class HistoryCluster {
     'log.tail.cache.bytes': 0,
     'leader.imbalance.check.interval.seconds': 0,
   })
-  readonly virtual = this.kafka.virtual
-  readonly bucket = this.virtual.cluster.buckets.get('store')
+  readonly stage = this.kafka.stage
+  readonly bucket = this.stage.cluster.buckets.get('store')
   readonly run = this.kafka.run.bind(this.kafka)
   client!: Client
 
@@ -34,7 +34,7 @@ export class HistoryCluster {
 
   get replicas(): Partition[] {
     this.kafka.topic.partition = 0
-    return this.virtual.cluster.nodes.flatMap((node) => this.kafka.topic.replicaOn(node) ?? [])
+    return this.stage.nodes.flatMap((node) => this.kafka.topic.replicaOn(node) ?? [])
   }
 
   get wallMs(): number {
@@ -52,7 +52,7 @@ export class HistoryCluster {
 
   async beginTest(): Promise<void> {
     await this.kafka.nextTopic()
-    this.client = this.virtual.cluster.client().client
+    this.client = this.stage.newClient()
   }
 
   async endTest(): Promise<void> {
@@ -85,7 +85,7 @@ export class HistoryCluster {
   /** Afterwards, what has been written is only in the store, and later records stay on the disk. */
   async moveToStore(): Promise<void> {
     await this.configure({ 'remote.storage.enable': 'true', 'local.retention.bytes': '0' })
-    await this.virtual.until(() =>
+    await this.stage.until(() =>
       this.replicas.every(({ log }) => log.localLogStartOffset === log.logEndOffset),
     )
     await this.configure({ 'local.retention.bytes': '-2', 'remote.log.copy.disable': 'true' })
@@ -97,7 +97,7 @@ export class HistoryCluster {
     const replicas = [this.kafka.leaderOf(0).id]
     await this.run(() => this.client.admin.createTopic({ name, partitions: 1, replicationFactor: 1 }))
     await this.run(() => this.client.admin.reassignPartitions([{ topic: name, partition: 0, replicas }]))
-    await this.virtual.pass(2_000)
+    await this.stage.pass(2_000)
     await this.write(['hot'], { topic: name })
     return name
   }

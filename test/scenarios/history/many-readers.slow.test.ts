@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { fetch } from '../../../src/formats/protocol/fetch.ts'
 import { baseOffsetOf } from '../../../src/formats/record/batch-format.ts'
 import { offsetAfter } from '../../../src/io/storage/segment/tail-cache.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
+import { startStage } from '../../support/stage.ts'
 
 const PARTITIONS = Array.from({ length: 100 }, (_, partition) => partition)
 const CONSUMERS = 50
@@ -18,24 +18,22 @@ it('OBJ-13: 50 consumers of 100 cold partitions, four times the cache -> all fin
     'remote.log.upload.interval.ms': 0,
     'remote.log.cache.bytes': CACHE_BYTES,
   }
-  const virtual = new VirtualCluster({ seed: 1, nodes: 1, settings })
-  const node = virtual.cluster.node(1)
-  node.start()
-  await virtual.untilAllReady()
-  const { client } = virtual.cluster.client()
+  const stage = await startStage({ seed: 1, nodes: 1, settings })
+  const node = stage.node(1)
+  const client = stage.newClient()
   const configs = { 'remote.storage.enable': 'true', 'local.retention.bytes': '0' }
-  await virtual.done(client.admin.createTopic({ name: 'cold', partitions: PARTITIONS.length, configs }))
+  await stage.done(client.admin.createTopic({ name: 'cold', partitions: PARTITIONS.length, configs }))
   const producer = client.producer()
   for (let i = 0; i < RECORDS; i++)
-    await virtual.done(
+    await stage.done(
       Promise.all(PARTITIONS.map((partition) => producer.send({ topic: 'cold', partition, value: VALUE }))),
     )
   const broker = node.server!.broker!
   const hosted = [...broker.registry.hostedPartitions]
-  await virtual.until(() => hosted.every(({ log }) => log.localLogStartOffset === RECORDS))
-  Object.assign(virtual.cluster.buckets.get('store').faults, { delayMs: 20, jitterMs: 50 })
+  await stage.until(() => hosted.every(({ log }) => log.localLogStartOffset === RECORDS))
+  Object.assign(stage.cluster.buckets.get('store').faults, { delayMs: 20, jitterMs: 50 })
 
-  const connection = await virtual.done(broker.peers.connect(1))
+  const connection = await stage.done(broker.peers.connect(1))
   const position = {
     topicId: hosted[0]!.topicId,
     currentLeaderEpoch: -1,
@@ -71,6 +69,6 @@ it('OBJ-13: 50 consumers of 100 cold partitions, four times the cache -> all fin
       partitions = partitions.filter(({ fetchOffset }) => fetchOffset < RECORDS)
     }
   }
-  await virtual.done(Promise.all(Array.from({ length: CONSUMERS }, (_, i) => consume(2 * i))))
-  expect(virtual.failures).toEqual([])
+  await stage.done(Promise.all(Array.from({ length: CONSUMERS }, (_, i) => consume(2 * i))))
+  expect(stage.failures).toEqual([])
 })

@@ -10,11 +10,11 @@ import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { cpu } from '../../formats/record/batches.ts'
 import { offsetsIn } from '../../kafka/data/calls.ts'
 import { WireMember } from '../../kafka/share/wire-member.ts'
-import { lines, VirtualTopic } from '../virtual-topic.ts'
+import { lines } from '../../support/stage.ts'
 import { HistoryCluster, padded, textOf } from './history-cluster.ts'
 
 const world = new HistoryCluster()
-const { kafka, virtual, bucket, run } = world
+const { kafka, stage, bucket, run } = world
 const OLD = lines('old', 8)
 const NEW = lines('new', 3)
 const ALL = [...OLD, ...NEW]
@@ -25,7 +25,7 @@ beforeAll(async () => {
 beforeEach(() => world.beginTest())
 afterEach(async () => {
   await world.endTest()
-  expect([...virtual.failures, ...virtual.logged.splice(0)]).toEqual([])
+  expect([...stage.failures, ...stage.logged.splice(0)]).toEqual([])
 })
 
 async function writeBothTiers(): Promise<void> {
@@ -40,7 +40,7 @@ async function read(options: Partial<ReadOptions> = {}): Promise<string[]> {
   return records.map(textOf)
 }
 
-const followerId = (): number => virtual.cluster.nodes.find((node) => node !== kafka.leaderOf(0))!.id
+const followerId = (): number => stage.nodes.find((node) => node !== kafka.leaderOf(0))!.id
 
 function connectNatively() {
   const { id, server } = kafka.leaderOf(0)
@@ -89,7 +89,7 @@ describe('history in the object store', () => {
     expect(await read({ from: { last: 6 } })).toEqual(ALL.slice(-6))
     expect(await read({ from: 1, limit: 2, after: token })).toEqual(OLD.slice(1, 3))
     // The token does not cover the newest records, whose commit reaches a follower up to 10 ms later.
-    await virtual.pass(50)
+    await stage.pass(50)
     expect(await read({ after: token, readFrom: followerId() })).toEqual(ALL)
   })
 
@@ -120,7 +120,7 @@ describe('history in the object store', () => {
       run(() => Promise.all([-2, -4, -5, -6].map(async (spec) => (await world.listOffset(spec)).offset)))
     expect(await borders()).toEqual([0, 0, -1, -1])
     await world.configure({ 'remote.storage.enable': 'true' })
-    await virtual.pass(100)
+    await stage.pass(100)
     expect(await borders()).toEqual([0, 0, -1, 0])
     await writeBothTiers()
     expect(await borders()).toEqual([0, 8, 7, 8])
@@ -159,13 +159,13 @@ describe('history in the object store', () => {
     const worker = world.client
       .topic(world.topic, { value: text() })
       .work('workers', handle, { retry: { attempts: 1 }, deadLetter: deadLetterTopic })
-    await virtual.pass(15_000)
+    await stage.pass(15_000)
     expect(done).toEqual([])
     expect(worker.health().stalled?.detail).toMatch(/store/)
     const { topics } = await run(() => world.client.admin.queues.describe('workers'))
     expect(topics.find(({ topic }) => topic === world.topic)!.partitions[0]!.blockedReason).toMatch(/store/)
     bucket.faults.outage = null
-    await virtual.until(() => done.length === ALL.length)
+    await stage.until(() => done.length === ALL.length)
     expect(await run(() => world.consume({ topic: deadLetterTopic }))).toEqual(['old 0'])
     expect(done).toEqual(ALL)
   })
@@ -182,11 +182,11 @@ describe('transactions in the object store', () => {
       ['kept', 'commit'],
       ['lost', 'abort'],
     ] as const) {
-      await virtual.pass(100)
+      await stage.pass(100)
       await producer.write(padded(value))
       await producer.end(outcome)
     }
-    await virtual.pass(100)
+    await stage.pass(100)
     await world.moveToStore()
   })
 
@@ -201,17 +201,17 @@ describe('transactions in the object store', () => {
   })
 
   it('OBJ-16: a new replica, whose own log never had a transaction -> it hides markers and aborted records', async () => {
-    const node = virtual.cluster.node(followerId())
+    const node = stage.node(followerId())
     const all = kafka.topic.image.replicas
     for (const replicas of [all.filter((id) => id !== node.id), all]) {
       await run(() => world.client.admin.reassignPartitions([{ topic: world.topic, partition: 0, replicas }]))
-      await virtual.until(() =>
+      await stage.until(() =>
         [world.replicas, kafka.topic.image.isr].every(({ length }) => length === replicas.length),
       )
     }
     await world.write(['last'])
     const readFrom = node.id
-    await virtual.pass(100)
+    await stage.pass(100)
     expect(await run(() => world.consume({ readFrom }))).toEqual([...OLD, 'kept', 'last'])
     expect(await read({ readFrom, from: { last: 3 } })).toEqual(['old 7', 'kept', 'last'])
     expect(await read({ readFrom, isolation: 'read_uncommitted' })).toEqual([
@@ -268,7 +268,7 @@ describe('a slow or failing object store', () => {
     const cold = world.client
       .read({ topic: world.topic, partition: 0, limit: 1, timeoutMs: 60_000 })
       .finally(() => finished.push('cold'))
-    await virtual.pass(50)
+    await stage.pass(50)
     for (const sessionEpoch of [-1, 0]) {
       const fetched = await world.fetch({ names: [world.topic, hot], maxWaitMs: 30_000, sessionEpoch })
       expect(fetched.map((one) => [one.errorCode, offsetsIn(one)])).toEqual([
@@ -308,7 +308,7 @@ describe('a slow or failing object store', () => {
       const gets = bucket.requests.get
       // Like Kafka's clients, this loop fetches again without a pause.
       const codes: number[] = []
-      for (const endMs = virtual.kernel.nowMs + 4_900; virtual.kernel.nowMs < endMs && codes.length < 100; )
+      for (const endMs = stage.nowMs + 4_900; stage.nowMs < endMs && codes.length < 100; )
         codes.push((await world.fetch())[0]!.errorCode)
       expect(codes).toEqual(Array(10).fill(9))
       expect(bucket.requests.get - gets).toBeLessThan(20)
@@ -322,7 +322,7 @@ describe('a slow or failing object store', () => {
         values: [],
         problems: new Set(['STORAGE_ERROR']),
       })
-      expect(virtual.events).toContain('remote-read-failed')
+      expect(stage.events).toContain('remote-read-failed')
       bucket.heal()
       expect(await run(() => consuming)).toEqual(ALL)
     },
@@ -332,8 +332,8 @@ describe('a slow or failing object store', () => {
     const set = { 'share.auto.offset.reset': 'earliest' }
     await run(() => world.client.admin.groups.alterConfigs({ group: world.topic, set }))
     await kafka.connect().call(findCoordinatorApi, 3, { key: world.topic })
-    await virtual.pass(500)
-    const [coordinator] = (await VirtualTopic.find(virtual, OFFSETS_TOPIC)).leaders
+    await stage.pass(500)
+    const [coordinator] = (await stage.findTopic(OFFSETS_TOPIC)).leaders
     const member = new WireMember(
       { groupId: world.topic, memberId: 'one' },
       kafka.topic.id,

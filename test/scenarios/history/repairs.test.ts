@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest'
-import { lines } from '../virtual-topic.ts'
+import { lines } from '../../support/stage.ts'
 import { HistoryCluster } from './history-cluster.ts'
 
 it('a repair: the only replica is damaged during an outage -> it is repaired once the store is back', async () => {
   const world = new HistoryCluster()
-  const { kafka, virtual, bucket, run } = world
+  const { kafka, stage, bucket, run } = world
   await kafka.start()
   await world.beginTest()
   const node = kafka.leaderOf(0)
@@ -12,24 +12,24 @@ it('a repair: the only replica is damaged during an outage -> it is repaired onc
   await run(() =>
     world.client.admin.reassignPartitions([{ topic: world.topic, partition: 0, replicas: [node.id] }]),
   )
-  await virtual.until(() => world.replicas.length === 1)
+  await stage.until(() => world.replicas.length === 1)
   await world.configure({ 'remote.storage.enable': 'true', 'segment.bytes': '16384' })
   const values = lines('record', 40)
   await world.write(values)
   const { log } = kafka.topic.replicaOn(node)!
-  await virtual.until(() => log.remoteRange?.endOffset === values.length)
+  await stage.until(() => log.remoteRange?.endOffset === values.length)
 
   const path = `/data/topics/${kafka.topic.id}/0/${'0'.repeat(20)}.log`
   // The damage spans two objects.
   for (const position of [900, 1_500]) expect(node.disk.fileSystem.flip(path, position, 1)).toBe(true)
   bucket.faults.outage = 'down'
   const consuming = world.consume()
-  await virtual.until(() => virtual.events.includes('repair-failed'))
+  await stage.until(() => stage.events.includes('repair-failed'))
   bucket.heal()
 
   expect(await run(() => consuming)).toEqual(values)
-  expect(virtual.events).toContain('damage-repaired')
+  expect(stage.events).toContain('damage-repaired')
   expect(log.health.corruptRanges).toEqual([])
   expect(log.localLogStartOffset).toBe(0)
-  expect(virtual.failures).toEqual([])
+  expect(stage.failures).toEqual([])
 })

@@ -1,22 +1,22 @@
 // Three brokers on virtual time, with a round trip either between them or between them and the client.
 import { json } from '../../../src/client/typed/codecs/schema-codecs.ts'
-import { REMOTE, Stage } from './stage.ts'
+import { REMOTE, Remote } from './remote.ts'
 
 export type Far = 'brokers' | 'client'
 
-export class DistantStage {
-  readonly stage
+export class Distance {
+  readonly remote
   readonly client
   readonly roundTripMs
 
-  private constructor(stage: Stage, roundTripMs: number) {
-    this.stage = stage
-    this.client = stage.remoteClient('Node')
+  private constructor(remote: Remote, roundTripMs: number) {
+    this.remote = remote
+    this.client = remote.remoteClient('Node')
     this.roundTripMs = roundTripMs
   }
 
   static async start(far: Far, roundTripMs = 100, settings: Record<string, number | string> = {}) {
-    const stage = await Stage.start({
+    const remote = await Remote.start({
       nodes: 3,
       voters: 3,
       settings,
@@ -29,15 +29,15 @@ export class DistantStage {
           }
       },
     })
-    return new DistantStage(stage, roundTripMs)
+    return new Distance(remote, roundTripMs)
   }
 
   get nowMs() {
-    return this.stage.virtual.kernel.nowMs
+    return this.remote.stage.nowMs
   }
 
   get brokers() {
-    return this.stage.virtual.cluster.nodes.flatMap(({ server }) => server?.broker ?? [])
+    return this.remote.stage.nodes.flatMap(({ server }) => server?.broker ?? [])
   }
 
   pushesTo(fetcher: 'follower' | 'consumer' | 'worker') {
@@ -46,7 +46,7 @@ export class DistantStage {
 
   async run<T>(work: () => Promise<T>) {
     const result = work()
-    await this.stage.timed(result)
+    await this.remote.timed(result)
     return result
   }
 
@@ -57,7 +57,7 @@ export class DistantStage {
   }
 
   sleep(roundTrips: number) {
-    return new Promise<void>((resolve) => this.stage.clock.setTimer(roundTrips * this.roundTripMs, resolve))
+    return new Promise<void>((resolve) => this.remote.clock.setTimer(roundTrips * this.roundTripMs, resolve))
   }
 
   async roundTrips(work: () => Promise<unknown>) {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
-import { PLATFORMS, REMOTE, Stage, takeRecords, topic } from './stage.ts'
+import { PLATFORMS, REMOTE, Remote, takeRecords, topic } from './remote.ts'
 
-type MakeCall = (client: Client, stage: Stage) => () => Promise<unknown>
+type MakeCall = (client: Client, remote: Remote) => () => Promise<unknown>
 
 const sending =
   (bytes: number): MakeCall =>
@@ -11,9 +11,9 @@ const sending =
     return () => producer.send({ topic, value: new Uint8Array(bytes) })
   }
 
-const consuming: MakeCall = (client, { virtual }) => {
+const consuming: MakeCall = (client, { stage }) => {
   const records = client.consumer({ topic, from: 'beginning' })[Symbol.asyncIterator]()
-  const producer = virtual.cluster.client().client.producer()
+  const producer = stage.newClient().producer()
   return () => Promise.all([producer.send({ topic, value: 'x' }), records.next()])
 }
 
@@ -29,38 +29,38 @@ describe.each(PLATFORMS)('a client that is frozen between calls, in %s', (platfo
   it.each(CALLS)(
     '%s after a NAT has forgotten the connection -> recovers as fast each time',
     async (_name, make) => {
-      const stage = await Stage.start()
-      const call = make(stage.remoteClient(platform), stage)
-      await stage.timed(call())
+      const remote = await Remote.start()
+      const call = make(remote.remoteClient(platform), remote)
+      await remote.timed(call())
       for (const frozenMs of [1_000, 1_000, 1_000, 60_000, 1_000, 5_000]) {
-        stage.forgetConnections()
-        await stage.freeze(frozenMs)
-        expect(await stage.timed(call())).toBeLessThan(2_000)
+        remote.forgetConnections()
+        await remote.freeze(frozenMs)
+        expect(await remote.timed(call())).toBeLessThan(2_000)
       }
     },
   )
 
   it('connections that are forgotten without a freeze -> recovers as fast each time', async () => {
-    const stage = await Stage.start()
-    const call = sending(10)(stage.remoteClient(platform), stage)
-    await stage.timed(call())
+    const remote = await Remote.start()
+    const call = sending(10)(remote.remoteClient(platform), remote)
+    await remote.timed(call())
     for (let i = 0; i < 4; i++) {
-      stage.forgetConnections()
-      expect(await stage.timed(call())).toBeLessThan(2_000)
+      remote.forgetConnections()
+      expect(await remote.timed(call())).toBeLessThan(2_000)
     }
   })
 
   it('no broker answered in the first call -> a consumer of the next call makes its own attempts', async () => {
-    const stage = await Stage.start()
-    await stage.fill({ count: 1, bytes: 1 })
-    const { network } = stage.virtual
-    const client = stage.remoteClient(platform)
+    const remote = await Remote.start()
+    await remote.fill({ count: 1, bytes: 1 })
+    const { network } = remote.stage
+    const client = remote.remoteClient(platform)
     const call = (): Promise<number> =>
-      stage.timed(takeRecords(client.consumer({ topic, from: 'beginning' }), 1))
+      remote.timed(takeRecords(client.consumer({ topic, from: 'beginning' }), 1))
     network.setLink(REMOTE, 'node-1', { refuseDials: true })
     await expect(call()).rejects.toMatchObject({ code: 'BOOTSTRAP_UNREACHABLE' })
     network.heal()
-    await stage.freeze(60_000)
+    await remote.freeze(60_000)
     expect(await call()).toBeLessThan(100)
   })
 
@@ -74,17 +74,17 @@ describe.each(PLATFORMS)('a client that is frozen between calls, in %s', (platfo
     'past all its deadlines, while it waits for %s',
     (what) => {
       it.each(INTERRUPTED)('%s -> succeeds after the freeze', async (_name, begin) => {
-        const stage = await Stage.start()
-        await stage.fill({ count: 1, bytes: 1 })
-        stage.limit('up', Number.POSITIVE_INFINITY)
-        const client = stage.remoteClient(platform)
+        const remote = await Remote.start()
+        await remote.fill({ count: 1, bytes: 1 })
+        remote.limit('up', Number.POSITIVE_INFINITY)
+        const client = remote.remoteClient(platform)
         if (what === 'a forgotten connection')
-          await stage.timed(client.producer().send({ topic, value: 'x' }))
-        stage.forgetConnections()
+          await remote.timed(client.producer().send({ topic, value: 'x' }))
+        remote.forgetConnections()
         const call = begin(client)
-        await stage.virtual.pass(1)
-        await stage.freeze(150_000)
-        expect(await stage.timed(call)).toBeLessThan(2_000)
+        await remote.stage.pass(1)
+        await remote.freeze(150_000)
+        expect(await remote.timed(call)).toBeLessThan(2_000)
       })
     },
   )

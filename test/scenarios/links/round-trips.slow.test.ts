@@ -1,31 +1,31 @@
 // Pins how many round trips each operation takes (benchmarks/round-trips measures them on real processes).
 import { expect, test } from 'vitest'
-import { DistantStage, type Far } from './distance.ts'
+import { Distance, type Far } from './distance.ts'
 
-type Measure = (stage: DistantStage) => Promise<number>
+type Measure = (distance: Distance) => Promise<number>
 
 const send =
   (rate: number): Measure =>
-  async (stage) => {
-    const topic = await stage.topic()
-    return stage.steady((i) => topic.send(i, { key: `k${i}` }), rate)
+  async (distance) => {
+    const topic = await distance.topic()
+    return distance.steady((i) => topic.send(i, { key: `k${i}` }), rate)
   }
 
 const append =
   (rate: number): Measure =>
-  async (stage) => {
-    const topic = await stage.topic({ keyIndex: true })
-    return stage.steady((i) => topic.append(`k${i}`, [i], { ifVersion: null }), rate)
+  async (distance) => {
+    const topic = await distance.topic({ keyIndex: true })
+    return distance.steady((i) => topic.append(`k${i}`, [i], { ifVersion: null }), rate)
   }
 
 const toHandler =
   (kind: 'group' | 'queue', partitions = 3, rate = 10): Measure =>
-  async (stage) => {
-    const topic = await stage.topic({ queue: kind === 'queue', partitions })
+  async (distance) => {
+    const topic = await distance.topic({ queue: kind === 'queue', partitions })
     const waiting = new Map<number, () => void>()
     const handle = ({ value }: { value: number }) => {
       waiting.get(value)?.()
-      if (!waiting.delete(value)) stage.stage.fail(`${value} was delivered twice`)
+      if (!waiting.delete(value)) distance.remote.fail(`${value} was delivered twice`)
     }
     const worker =
       kind === 'group'
@@ -34,32 +34,32 @@ const toHandler =
     await worker.ready()
     const deliver = (i: number) =>
       Promise.all([new Promise<void>((resolve) => waiting.set(i, resolve)), topic.send(i, { key: `k${i}` })])
-    return stage.steady(deliver, rate)
+    return distance.steady(deliver, rate)
   }
 
-const transaction: Measure = async (stage) => {
-  const topic = await stage.topic()
-  return stage.lone((i) => stage.client.transaction((tx) => topic.send(i, { key: `k${i}`, tx })))
+const transaction: Measure = async (distance) => {
+  const topic = await distance.topic()
+  return distance.lone((i) => distance.client.transaction((tx) => topic.send(i, { key: `k${i}`, tx })))
 }
 
 /** The fastest or slowest of the partitions. One of them has the queue's coordinator as its leader. */
 const orderedJob =
   (pick: (...values: number[]) => number): Measure =>
-  async (stage) => {
-    const topic = await stage.topic({ queue: true })
+  async (distance) => {
+    const topic = await distance.topic({ queue: true })
     const starts: number[][] = [[], [], []]
     await topic.sendAll(Array.from({ length: 90 }, (_, i) => ({ key: 'k', partition: i % 3, value: i })))
     const options = { orderByKey: true, concurrency: 10, limit: 90 }
-    await topic.work('g', ({ partition }) => void starts[partition]!.push(stage.nowMs), options).done
-    return pick(...starts.map((times) => (times[29]! - times[5]!) / 24 / stage.roundTripMs))
+    await topic.work('g', ({ partition }) => void starts[partition]!.push(distance.nowMs), options).done
+    return pick(...starts.map((times) => (times[29]! - times[5]!) / 24 / distance.roundTripMs))
   }
 
 const firstSend =
   (platform: 'Node' | 'a browser'): Measure =>
-  async (stage) => {
-    const { name: topic } = await stage.topic()
-    return stage.lone((i) =>
-      stage.stage
+  async (distance) => {
+    const { name: topic } = await distance.topic()
+    return distance.lone((i) =>
+      distance.remote
         .remoteClient(platform)
         .producer()
         .send({ topic, key: `k${i}`, value: 'v' }),
@@ -84,8 +84,8 @@ test.each<[Far, number, string, number, Measure]>([
   ['client', 100, 'the first send in Node, with two TCP handshakes,', 6.1, firstSend('Node')],
   ['client', 100, 'the first send in a browser, with two TCP handshakes,', 6.1, firstSend('a browser')],
 ])('distant %s, %i ms: %s takes at most %f round trips', async (far, roundTripMs, _, limit, measure) => {
-  const stage = await DistantStage.start(far, roundTripMs)
-  const roundTrips = await stage.run(() => measure(stage))
+  const distance = await Distance.start(far, roundTripMs)
+  const roundTrips = await distance.run(() => measure(distance))
   expect(roundTrips).toBeGreaterThanOrEqual(1)
   expect(roundTrips).toBeLessThanOrEqual(limit)
 })

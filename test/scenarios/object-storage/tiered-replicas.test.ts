@@ -6,8 +6,7 @@ import { DATA_DIR } from '../../../src/testing/simulation/simulated-cluster.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { batchOf, segmentPath } from '../../io/storage/fixtures.ts'
 import { abort, data } from '../../io/storage/transactions/transaction-fixtures.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
-import { lines, VirtualTopic } from '../virtual-topic.ts'
+import { lines, startStage } from '../../support/stage.ts'
 
 const SETTINGS = {
   'remote.storage.url': 'memory://store',
@@ -26,39 +25,36 @@ const CONFIGS = {
 
 /** Node 1 is the only controller, and node 2 leads. */
 async function started(replicas = [2, 3]) {
-  const virtual = new VirtualCluster({ seed: 35, nodes: 3, voters: 1, settings: SETTINGS })
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  await virtual.pass(2_000)
-  const { client } = virtual.cluster.client()
-  await virtual.done(client.admin.createTopic({ name: 't', replicationFactor: 1, configs: CONFIGS }))
-  const topic = await VirtualTopic.find(virtual, 't')
+  const stage = await startStage({ seed: 35, nodes: 3, voters: 1, settings: SETTINGS })
+  await stage.pass(2_000)
+  const client = stage.newClient()
+  await stage.done(client.admin.createTopic({ name: 't', replicationFactor: 1, configs: CONFIGS }))
+  const topic = await stage.findTopic('t')
   for (const step of [[2], replicas]) {
-    await virtual.done(client.admin.reassignPartitions([{ topic: 't', partition: 0, replicas: step }]))
-    await virtual.until(() => topic.image.reassignment === null && topic.leaders[0]?.id === 2)
+    await stage.done(client.admin.reassignPartitions([{ topic: 't', partition: 0, replicas: step }]))
+    await stage.until(() => topic.image.reassignment === null && topic.leaders[0]?.id === 2)
   }
   const leader = (): LeaderRole => topic.replicaOn(topic.leaders[0]!)!.requireLeader()
   const logOn = (node: SimulatedNode) => topic.replicaOn(node)?.log
   return {
-    virtual,
+    stage,
     topic,
     client,
     leader,
     logOn,
-    first: virtual.cluster.node(2),
-    second: virtual.cluster.node(3),
-    bucket: virtual.cluster.buckets.get('store'),
-    untilLeads: (node: SimulatedNode) => virtual.until(() => topic.leaders[0] === node, 120_000),
-    untilIsrSize: (size: number) => virtual.until(() => topic.image.isr.length === size),
+    first: stage.node(2),
+    second: stage.node(3),
+    bucket: stage.cluster.buckets.get('store'),
+    untilLeads: (node: SimulatedNode) => stage.until(() => topic.leaders[0] === node, 120_000),
+    untilIsrSize: (size: number) => stage.until(() => topic.image.isr.length === size),
     untilLocalStart: (node: SimulatedNode, offset: number) =>
-      virtual.until(() => logOn(node)?.localLogStartOffset === offset),
+      stage.until(() => logOn(node)?.localLogStartOffset === offset),
   }
 }
 
 describe('replicas of a tiered partition', () => {
   it('OBJ-04, OBJ-17: a wiped replica starts from the store and leads at once -> as on the old leader', async () => {
-    const { virtual, topic, first, second, leader, untilLeads, untilIsrSize, untilLocalStart } =
-      await started()
+    const { stage, topic, first, second, leader, untilLeads, untilIsrSize, untilLocalStart } = await started()
     const idempotent = (): Uint8Array => batchOf({ text: 'once', producer: [7_000_000, 0, 0] })
     await topic.send(lines('a', 3))
     first.kill()
@@ -73,8 +69,8 @@ describe('replicas of a tiered partition', () => {
       data(1, { sequence: 1 }),
       abort(1),
     ])
-      await virtual.done(leader().appendValidated(batch, -1, false).written)
-    await virtual.until(() => topic.image.remoteLog?.range.endOffset === 5)
+      await stage.done(leader().appendValidated(batch, -1, false).written)
+    await stage.until(() => topic.image.remoteLog?.range.endOffset === 5)
     await untilLocalStart(second, 5)
     const epochs = leader().log.epochs.entries
 
@@ -87,15 +83,14 @@ describe('replicas of a tiered partition', () => {
     expect(leader().bounds).toMatchObject({ logStartOffset: 0, localLogStartOffset: 5, lastStableOffset: 5 })
     expect(leader().log.epochs.entries.slice(0, 2)).toEqual(epochs)
     expect(leader().append(idempotent(), -1)).toMatchObject({ isDuplicate: true, baseOffset: 3 })
-    await virtual.done(leader().appendValidated(abort(2), -1, false).written)
+    await stage.done(leader().appendValidated(abort(2), -1, false).written)
     await topic.send(['b'])
     expect(await topic.readAll()).toEqual([...lines('a', 3), 'once', 'b'])
-    expect(virtual.failures).toEqual([])
+    expect(stage.failures).toEqual([])
   })
 
   it('OBJ-05: an unclean leader ends below the objects, while the store is down -> waits, then continues them', async () => {
-    const { virtual, topic, first, second, bucket, untilLeads, untilIsrSize, untilLocalStart } =
-      await started()
+    const { stage, topic, first, second, bucket, untilLeads, untilIsrSize, untilLocalStart } = await started()
     await topic.send(lines('a', 2))
     second.kill()
     await topic.send(lines('b', 3))
@@ -104,7 +99,7 @@ describe('replicas of a tiered partition', () => {
     await topic.send(['lost'])
     first.kill()
     second.start()
-    await virtual.until(() => Boolean(topic.replicaOn(second)?.remote?.problem), 120_000)
+    await stage.until(() => Boolean(topic.replicaOn(second)?.remote?.problem), 120_000)
     expect(topic.leaders).toEqual([])
 
     bucket.heal()
@@ -115,27 +110,17 @@ describe('replicas of a tiered partition', () => {
     second.kill()
     await untilLeads(first)
     expect(await topic.readAll()).toEqual([...lines('a', 2), ...lines('b', 3), 'c'])
-    expect(virtual.failures).toEqual([])
+    expect(stage.failures).toEqual([])
   })
 
   it('OBJ-08: restarts and failovers after both kinds of deletion, while the store is down -> the same start', async () => {
-    const {
-      virtual,
-      topic,
-      client,
-      first,
-      second,
-      bucket,
-      leader,
-      untilLeads,
-      untilIsrSize,
-      untilLocalStart,
-    } = await started()
+    const { stage, topic, client, first, second, bucket, leader, untilLeads, untilIsrSize, untilLocalStart } =
+      await started()
     await topic.send(lines('a', 5))
     const { leaderEpoch } = leader()
     await untilLocalStart(first, 5)
     await untilLocalStart(second, 5)
-    await virtual.done(client.admin.deleteRecords({ topic: 't', partition: 0, before: 2 }))
+    await stage.done(client.admin.deleteRecords({ topic: 't', partition: 0, before: 2 }))
     bucket.faults.outage = 'down'
     for (const [old, next] of [
       [first, second],
@@ -151,7 +136,7 @@ describe('replicas of a tiered partition', () => {
     }
     bucket.heal()
     expect(await topic.readAll()).toEqual(['a 2', 'a 3', 'a 4', 'b', 'b'])
-    expect(virtual.failures).toEqual([])
+    expect(stage.failures).toEqual([])
   })
 })
 
@@ -161,47 +146,45 @@ describe('a segment that is not in the store is removed by hand', () => {
   /** The objects end at offset 2, uploads fail, and the disk of node 2 starts at offset 3. */
   async function withGap(replicas: number[]) {
     const world = await started(replicas)
-    const { virtual, topic, first, bucket, logOn } = world
+    const { stage, topic, first, bucket, logOn } = world
     await topic.send(lines('a', 2))
     await world.untilLocalStart(first, 2)
     bucket.intercept = ({ operation, key }) =>
       operation === 'put' && key.includes('/logs/') ? { outcome: 'down' } : undefined
     await topic.send(LARGE)
     const { range } = topic.image.remoteLog!
-    await virtual.done(
-      first.disk.fileSystem.remove(segmentPath(2, 'log', `${DATA_DIR}/topics/${topic.id}/0`)),
-    )
+    await stage.done(first.disk.fileSystem.remove(segmentPath(2, 'log', `${DATA_DIR}/topics/${topic.id}/0`)))
     first.kill()
     first.start()
-    await virtual.until(() => logOn(first)?.hasGap === true)
+    await stage.until(() => logOn(first)?.hasGap === true)
     return { ...world, range }
   }
 
   it('OBJ-21: with three replicas -> it copies the local part again before it can lead', async () => {
-    const { virtual, topic, client, first, logOn, range, untilLeads, untilIsrSize } = await withGap([2, 3, 1])
+    const { stage, topic, client, first, logOn, range, untilLeads, untilIsrSize } = await withGap([2, 3, 1])
     await untilIsrSize(3)
     expect(logOn(first)).toMatchObject({ logStartOffset: 0, localLogStartOffset: 2, logEndOffset: 5 })
-    await virtual.done(client.admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [2] }]))
+    await stage.done(client.admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [2] }]))
     await untilLeads(first)
     expect(await topic.readAll()).toEqual([...lines('a', 2), ...LARGE])
-    expect([topic.image.remoteLog!.range, virtual.failures]).toEqual([range, []])
+    expect([topic.image.remoteLog!.range, stage.failures]).toEqual([range, []])
   })
 
   it('OBJ-21: on the only replica -> the objects stay and a read of the gap fails, until the records are deleted', async () => {
-    const { virtual, topic, client, first, bucket, leader, range, untilLeads } = await withGap([2])
+    const { stage, topic, client, first, bucket, leader, range, untilLeads } = await withGap([2])
     bucket.intercept = () => undefined
     await untilLeads(first)
-    await virtual.pass(5_000)
+    await stage.pass(5_000)
     expect([topic.image.remoteLog!.range, leader().bounds.logStartOffset]).toEqual([range, 0])
-    expect(virtual.events).toContain('log-gap-after-objects')
+    expect(stage.events).toContain('log-gap-after-objects')
     await expect(topic.readAll()).rejects.toThrow(/Offsets 2 to 2 are neither/)
-    const { problems } = await virtual.done(client.admin.cluster.health({ strict: true }))
+    const { problems } = await stage.done(client.admin.cluster.health({ strict: true }))
     expect(problems.find(({ code }) => code === 'logs-damaged')?.advice).toMatch(
       /offsets 0 to 2, .*`vltava topic delete-records t --partition 0 --before 3`/,
     )
 
-    await virtual.done(client.admin.deleteRecords({ topic: 't', partition: 0, before: 3 }))
-    await virtual.until(() => topic.image.remoteLog!.range.endOffset === 5)
-    expect([await topic.readAll(), virtual.failures]).toEqual([LARGE.slice(1), []])
+    await stage.done(client.admin.deleteRecords({ topic: 't', partition: 0, before: 3 }))
+    await stage.until(() => topic.image.remoteLog!.range.endOffset === 5)
+    expect([await topic.readAll(), stage.failures]).toEqual([LARGE.slice(1), []])
   })
 })

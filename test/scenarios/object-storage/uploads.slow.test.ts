@@ -3,18 +3,18 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { ControllerChannel } from '../../../src/broker/cluster/controller-channel.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { emptyRange } from '../../../src/model/object-storage/remote-log.ts'
-import { lines } from '../virtual-topic.ts'
-import { CONFIGS, large, PAUSED, started } from './uploads-stage.ts'
+import { lines } from '../../support/stage.ts'
+import { CONFIGS, large, PAUSED, started } from './tiered-partition.ts'
 
 const ONLY_BY_SIZE = { 'remote.log.upload.interval.ms': 3_600_000 }
 const RESUMED = { 'remote.log.copy.disable': 'false' }
 
 describe('uploads', () => {
   it('OBJ-06: by size, across an election -> objects ignore segment borders, and only uploaded segments go', async () => {
-    const { virtual, topic, range, untilLocalStart, elect, untilUploaded } = await started({}, ONLY_BY_SIZE)
+    const { stage, topic, range, untilLocalStart, elect, untilUploaded } = await started({}, ONLY_BY_SIZE)
     await topic.send(large('a', 10))
     await untilLocalStart(6)
-    await virtual.pass(2_000)
+    await stage.pass(2_000)
     expect(range()).toMatchObject({ startOffset: 0, endOffset: 8, objectCount: 2 })
     await elect(3)
     await untilUploaded(10)
@@ -23,18 +23,18 @@ describe('uploads', () => {
   })
 
   it('steady writes, no upload interval and a sparse index -> one small object per check', async () => {
-    const { virtual, topic, range } = await started(
+    const { stage, topic, range } = await started(
       { 'segment.bytes': '1000000', 'index.interval.bytes': '1000000', 'local.retention.bytes': '-1' },
       { 'remote.log.upload.interval.ms': 0, 'remote.log.object.bytes': 15_000 },
     )
-    const startMs = virtual.kernel.nowMs
+    const startMs = stage.nowMs
     await topic.send([...large('a', 3), ...lines('b', 150)])
     expect(range().objectCount).toBeGreaterThan(1)
-    expect(range().objectCount).toBeLessThanOrEqual(2 + (virtual.kernel.nowMs - startMs) / 100)
+    expect(range().objectCount).toBeLessThanOrEqual(2 + (stage.nowMs - startMs) / 100)
   })
 
   it('OBJ-01: leaders A, B, A, and the first PUT lands last -> it has its own key, and is collected', async () => {
-    const { virtual, topic, keys, holdPut, elect, untilLocalStart } = await started()
+    const { stage, topic, keys, holdPut, elect, untilLocalStart } = await started()
     await topic.send(['a'])
     const release = await holdPut('.log')
     await topic.send(['b'])
@@ -43,14 +43,14 @@ describe('uploads', () => {
     await untilLocalStart(2)
     const committed = keys('.log')
     release()
-    await virtual.until(() => keys('.log').length > committed.length)
-    await virtual.until(() => keys().length === 3)
+    await stage.until(() => keys('.log').length > committed.length)
+    await stage.until(() => keys().length === 3)
     expect(committed).toContain(keys('.log')[0])
     expect(await topic.readAll()).toEqual(['a', 'b'])
   })
 
   it('OBJ-02: a commit is lost, and then the response to its retry -> one upload and one entry', async () => {
-    const { virtual, topic, bucket, keys, untilLocalStart } = await started()
+    const { stage, topic, bucket, keys, untilLocalStart } = await started()
     const request = Reflect.get(ControllerChannel.prototype, 'request')
     let attempts = 0
     const spy = vi.spyOn(ControllerChannel.prototype, 'request')
@@ -61,10 +61,10 @@ describe('uploads', () => {
       throw new VltavaError('CONNECTION_LOST')
     })
     await topic.send(['a'])
-    await virtual.until(() => attempts === 1)
+    await stage.until(() => attempts === 1)
     const { put } = bucket.requests
     await untilLocalStart(1)
-    await virtual.pass(5_000)
+    await stage.pass(5_000)
     expect([attempts, bucket.requests.put, keys().length]).toEqual([2, put, 3])
     expect(topic.image.remoteLog).toMatchObject({ version: 1, range: { objectCount: 1 } })
     expect(await topic.readAll()).toEqual(['a'])
@@ -73,25 +73,25 @@ describe('uploads', () => {
   it.each(['.log', '.index', '.manifest'])(
     'OBJ-03: both replicas crash at the PUT of the %s, then silence -> uploaded',
     async (suffix) => {
-      const { virtual, topic, replicas, keys, holdPut, untilLocalStart } = await started()
+      const { stage, topic, replicas, keys, holdPut, untilLocalStart } = await started()
       await topic.send(['a'])
       const release = await holdPut(suffix)
       for (const node of replicas) node.losePower()
       release()
       for (const node of replicas) node.start()
       await untilLocalStart(1)
-      await virtual.until(() => keys().length === 3)
+      await stage.until(() => keys().length === 3)
       expect(await topic.readAll()).toEqual(['a'])
     },
   )
 
   it('OBJ-10: paused during an upload -> its objects are collected; resumed -> no gap', async () => {
-    const { virtual, topic, keys, stats, holdPut, configure, localStarts, untilLocalStart } = await started()
+    const { stage, topic, keys, stats, holdPut, configure, localStarts, untilLocalStart } = await started()
     await topic.send(['a'])
     const release = await holdPut('.manifest')
     await configure(PAUSED)
     release()
-    await virtual.until(() => keys().length === 0)
+    await stage.until(() => keys().length === 0)
     expect(localStarts()).toEqual([0, 0])
     expect(stats()).toMatchObject({ uploadedObjects: 0, overdueMs: 0 })
     await configure(RESUMED)
@@ -101,13 +101,13 @@ describe('uploads', () => {
 
   it('OBJ-18: a topic that was compacted -> its removed offsets go along; compacted again only without objects', async () => {
     const compacted = { 'cleanup.policy': 'compact', 'remote.storage.enable': 'false' }
-    const { virtual, topic, client, leader, range, configure, untilLocalStart } = await started(compacted)
+    const { stage, topic, client, leader, range, configure, untilLocalStart } = await started(compacted)
     const producer = client.producer()
     for (const [i, value] of large('a', 20).entries())
-      await virtual.done(producer.send({ topic: 't', key: i % 3 === 1 ? `${i}` : 'same', value }))
-    await virtual.until(() => leader().log.compaction.compactedBelow > 0)
+      await stage.done(producer.send({ topic: 't', key: i % 3 === 1 ? `${i}` : 'same', value }))
+    await stage.until(() => leader().log.compaction.compactedBelow > 0)
     await configure({ 'cleanup.policy': 'delete' })
-    await virtual.pass(1_000)
+    await stage.pass(1_000)
     const kept = await topic.readAll()
     expect(kept.length).toBeLessThan(20)
     await configure({ 'remote.storage.enable': 'true' })
@@ -119,18 +119,18 @@ describe('uploads', () => {
   })
 
   it("OBJ-20: a flipped bit on the leader's disk -> not uploaded until a replica has repaired it", async () => {
-    const { virtual, topic, replicas, leader, keys, configure, untilLocalStart } = await started(PAUSED, {
+    const { stage, topic, replicas, leader, keys, configure, untilLocalStart } = await started(PAUSED, {
       'log.tail.cache.bytes': 0,
     })
     await topic.send(large('a', 7))
-    await virtual.done(leader().log.syncSegments())
+    await stage.done(leader().log.syncSegments())
     replicas[1].kill()
     expect(
       replicas[0].disk.fileSystem.flip(`/data/topics/${topic.id}/0/${'0'.repeat(20)}.log`, 7_000, 1),
     ).toBe(true)
     await configure(RESUMED)
-    await virtual.pass(3_000)
-    expect(virtual.events).toContain('remote-upload-failed')
+    await stage.pass(3_000)
+    expect(stage.events).toContain('remote-upload-failed')
     expect(keys()).toEqual([])
     replicas[1].start()
     await untilLocalStart(7)
@@ -138,17 +138,17 @@ describe('uploads', () => {
   })
 
   it('the index of the last object is lost -> reported, and uploads go on', async () => {
-    const { virtual, topic, bucket, keys, untilUploaded } = await started()
+    const { stage, topic, bucket, keys, untilUploaded } = await started()
     await topic.send(['a'])
     await untilUploaded(1)
     bucket.remove(keys('.index')[0]!)
     await topic.send(['b'])
     await untilUploaded(2)
-    expect(virtual.events).toContain('remote-producer-state-lost')
+    expect(stage.events).toContain('remote-producer-state-lost')
   })
 
   it('OBJ-21: a long outage with small disks -> DISK_FULL and a visible lag, and then no gap', async () => {
-    const { virtual, topic, client, bucket, replicas, stats, localStarts, untilLocalStart } = await started()
+    const { stage, topic, client, bucket, replicas, stats, localStarts, untilLocalStart } = await started()
     await topic.send(['a'])
     await untilLocalStart(1)
     const uploadProblems = () =>
@@ -161,10 +161,10 @@ describe('uploads', () => {
     for (const {
       disk: { fileSystem },
     } of replicas) {
-      const { totalBytes, availableBytes } = await virtual.done(fileSystem.space('/data'))
+      const { totalBytes, availableBytes } = await stage.done(fileSystem.space('/data'))
       fileSystem.capacityBytes = Math.ceil((totalBytes - availableBytes) / 0.97)
     }
-    await virtual.pass(31_000)
+    await stage.pass(31_000)
     const { errors } = await topic.send(['refused'], { deliveryTimeoutMs: 2_000 })
     expect(errors[0]?.message).toContain('DISK_FULL')
     expect(localStarts()).toEqual([1, 1])
@@ -175,7 +175,7 @@ describe('uploads', () => {
     )
     expect(stats().lagBytes).toBeGreaterThan(200_000)
     expect(stats().overdueMs).toBeGreaterThan(0)
-    const create = (name: string) => virtual.done(client.admin.createTopic({ name, configs: CONFIGS }))
+    const create = (name: string) => stage.done(client.admin.createTopic({ name, configs: CONFIGS }))
     await expect(create('new')).rejects.toThrow(/needs a working object store/)
     await expect(create('t')).rejects.toMatchObject({ code: 'TOPIC_ALREADY_EXISTS' })
 
@@ -188,12 +188,12 @@ describe('uploads', () => {
   })
 
   it('OBJ-21: off and on again -> the log goes on from its local start, without a gap', async () => {
-    const { virtual, topic, range, keys, configure, untilLocalStart } = await started({}, ONLY_BY_SIZE)
+    const { stage, topic, range, keys, configure, untilLocalStart } = await started({}, ONLY_BY_SIZE)
     await topic.send(large('a', 10))
     await untilLocalStart(6)
     await configure({ 'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true' })
     await topic.send(large('b', 4))
-    await virtual.until(() => keys().length === 0)
+    await stage.until(() => keys().length === 0)
     await configure({ 'remote.storage.enable': 'true' })
     await untilLocalStart(14)
     expect(range()).toMatchObject({ startOffset: 6, endOffset: 14 })
@@ -201,12 +201,12 @@ describe('uploads', () => {
   })
 
   it('OBJ-27: a backlog and a rate limit -> uploaded at that rate', async () => {
-    const { virtual, topic, range, configure } = await started(PAUSED, {
+    const { stage, topic, range, configure } = await started(PAUSED, {
       'remote.log.manager.copy.max.bytes.per.second': 20_000,
     })
     await topic.send(large('a', 20))
     await configure(RESUMED)
-    await virtual.pass(3_700)
+    await stage.pass(3_700)
     expect(range().objectCount).toBe(3)
   })
 })
@@ -214,27 +214,26 @@ describe('uploads', () => {
 describe('retention over both tiers', () => {
   it('by time -> records leave the disks, and later the log and the store', async () => {
     const configs = { 'local.retention.bytes': '-2', 'local.retention.ms': '3000', 'retention.ms': '8000' }
-    const { virtual, topic, range, keys, localStarts, untilUploaded, untilLocalStart } =
-      await started(configs)
+    const { stage, topic, range, keys, localStarts, untilUploaded, untilLocalStart } = await started(configs)
     await topic.send(['a'])
     await untilUploaded(1)
-    await virtual.pass(500)
+    await stage.pass(500)
     expect(localStarts()).toEqual([0, 0])
     await untilLocalStart(1)
     await topic.send(['b'])
     expect(await topic.readAll()).toEqual(['a', 'b'])
-    await virtual.until(() => range().startOffset === 1)
+    await stage.until(() => range().startOffset === 1)
     expect(await topic.readAll()).toEqual(['b'])
-    await virtual.until(() => keys().length === 0)
+    await stage.until(() => keys().length === 0)
     expect(range()).toEqual(emptyRange(2))
   })
 })
 
 describe('DeleteRecords', () => {
   it('inside a batch that is being uploaded -> does not wait, and the records do not come back', async () => {
-    const { virtual, topic, client, holdPut, deleteBefore, untilLocalStart, elect } = await started()
+    const { stage, topic, client, holdPut, deleteBefore, untilLocalStart, elect } = await started()
     const producer = client.producer({ lingerMs: 50 })
-    await virtual.done(Promise.all(lines('a', 3).map((value) => producer.send({ topic: 't', value }))))
+    await stage.done(Promise.all(lines('a', 3).map((value) => producer.send({ topic: 't', value }))))
     const release = await holdPut('.manifest')
     expect(await deleteBefore(2)).toEqual({ logStartOffset: 2 })
     release()
@@ -255,11 +254,11 @@ describe('DeleteRecords', () => {
   })
 
   it('more often than an upload takes -> uploads still finish', async () => {
-    const { virtual, topic, bucket, stats, deleteBefore } = await started({ 'segment.bytes': '1000000' })
+    const { stage, topic, bucket, stats, deleteBefore } = await started({ 'segment.bytes': '1000000' })
     bucket.faults.delayMs = 300
     await topic.send(lines('a', 20))
     for (let offset = 1; offset <= 12; offset++) {
-      await virtual.pass(300)
+      await stage.pass(300)
       await deleteBefore(offset)
     }
     expect(stats().uploadedObjects).toBe(1)

@@ -1,17 +1,17 @@
 // Uploads and retention of a tiered partition, on virtual time.
 import { describe, expect, it } from 'vitest'
 import { abort, data } from '../../io/storage/transactions/transaction-fixtures.ts'
-import { large, PAUSED, started } from './uploads-stage.ts'
+import { large, PAUSED, started } from './tiered-partition.ts'
 
 describe('uploads', () => {
   it('an open transaction -> nothing from it on is uploaded until it ends', async () => {
-    const { virtual, topic, range, leader, untilLocalStart } = await started()
+    const { stage, topic, range, leader, untilLocalStart } = await started()
     await topic.send(['before'])
-    await virtual.done(leader().appendValidated(data(1), -1, false).written)
+    await stage.done(leader().appendValidated(data(1), -1, false).written)
     await topic.send(large('a', 9))
-    await virtual.pass(3_000)
+    await stage.pass(3_000)
     expect(range().endOffset).toBe(1)
-    await virtual.done(leader().appendValidated(abort(1), -1, false).written)
+    await stage.done(leader().appendValidated(abort(1), -1, false).written)
     await untilLocalStart(12)
     expect(await topic.send(['after']).then(() => topic.readAll())).toEqual([
       'before',
@@ -24,7 +24,7 @@ describe('uploads', () => {
 describe('retention over both tiers', () => {
   it('OBJ-07: by size, after an election, with records in both tiers -> each offset counts once', async () => {
     const configs = { 'local.retention.bytes': '-2', 'index.interval.bytes': '100000' }
-    const { virtual, topic, range, configure, elect, untilUploaded } = await started(configs)
+    const { stage, topic, range, configure, elect, untilUploaded } = await started(configs)
     await topic.send(large('a', 16))
     await untilUploaded(16)
     await configure(PAUSED)
@@ -37,7 +37,7 @@ describe('retention over both tiers', () => {
       [5 * batchBytes, 18],
     ]) {
       await configure({ 'retention.bytes': String(bytes) })
-      await virtual.pass(1_500)
+      await stage.pass(1_500)
       expect(range().startOffset).toBe(startOffset)
       expect(await topic.readAll()).toEqual([...large('a', 16), ...large('b', 7)].slice(startOffset))
     }

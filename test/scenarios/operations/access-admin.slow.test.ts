@@ -1,24 +1,20 @@
 // admin.users, admin.acls and admin.quotas against whole nodes in virtual time.
-import { describe, expect, it, onTestFinished } from 'vitest'
+
+import { describe, expect, it } from 'vitest'
 import type { Admin, NewAcl } from '../../../src/client/browser.ts'
 import { decodeMetadataBatch } from '../../../src/server/metadata-batch.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
+import { type Stage, type StageOptions, startStage } from '../../support/stage.ts'
 
 const ALICE = { name: 'alice', password: 'correct horse' }
 const RULE: NewAcl = { principal: 'User:alice', operation: 'read', resource: 'topic', name: 'orders' }
 
-async function started(
-  options: Omit<ConstructorParameters<typeof VirtualCluster>[0], 'seed'>,
-): Promise<{ world: VirtualCluster; admin: Admin }> {
-  const world = new VirtualCluster({ seed: 1, ...options })
-  onTestFinished(() => expect(world.failures).toEqual([]))
-  for (const node of world.cluster.nodes) node.start()
-  await world.untilAllReady()
-  return { world, admin: world.cluster.client().client.admin }
+async function started(options: Omit<StageOptions, 'seed'>): Promise<{ stage: Stage; admin: Admin }> {
+  const stage = await startStage({ seed: 1, ...options })
+  return { stage, admin: stage.newClient().admin }
 }
 
 /** The numbers of users, rules and quotas by which each node judges its clients. */
-const held = ({ cluster }: VirtualCluster): string[] =>
+const held = ({ cluster }: Stage): string[] =>
   cluster.nodes.map(({ server }) => {
     const { users, acls, quotas } = server!.broker!.guard.metadata.image!
     return `${users.size}/${acls.size}/${quotas.size}`
@@ -26,12 +22,12 @@ const held = ({ cluster }: VirtualCluster): string[] =>
 
 describe('users, rules and quotas', () => {
   it('a distant broker -> has each change when its call resolves; a frozen one only delays the call', async () => {
-    const { world, admin } = await started({ nodes: 3, voters: 1 })
-    const [first, , distant] = world.cluster.nodes
-    for (const node of ['node-2', 'node-3']) world.network.setLink('client-1', node, { refuseDials: true })
-    await world.done(admin.users.list())
-    world.network.setLink(first!.name, distant!.name, { latency: { minMs: 40, meanMs: 41 } })
-    const startMs = world.kernel.nowMs
+    const { stage, admin } = await started({ nodes: 3, voters: 1 })
+    const [first, , distant] = stage.nodes
+    for (const node of ['node-2', 'node-3']) stage.network.setLink('client-1', node, { refuseDials: true })
+    await stage.done(admin.users.list())
+    stage.network.setLink(first!.name, distant!.name, { latency: { minMs: 40, meanMs: 41 } })
+    const startMs = stage.nowMs
     for (const [change, sizes] of [
       [() => admin.users.create(ALICE), '1/0/0'],
       [() => admin.acls.add(RULE), '1/1/0'],
@@ -39,36 +35,36 @@ describe('users, rules and quotas', () => {
       [() => admin.acls.remove(RULE), '1/0/1'],
       [() => admin.quotas.set({ user: 'alice' }, { producer_byte_rate: null }), '1/0/0'],
     ] as const) {
-      await world.done<unknown>(change())
-      expect(held(world)).toEqual([sizes, sizes, sizes])
+      await stage.done<unknown>(change())
+      expect(held(stage)).toEqual([sizes, sizes, sizes])
     }
     // No change waited for the next regular heartbeat.
-    expect(world.kernel.nowMs - startMs).toBeLessThan(500)
+    expect(stage.nowMs - startMs).toBeLessThan(500)
     distant!.pause()
-    await world.done(admin.users.delete('alice'), 2_100)
-    expect(held(world)).toEqual(['0/0/0', '0/0/0', '1/0/0'])
+    await stage.done(admin.users.delete('alice'), 2_100)
+    expect(held(stage)).toEqual(['0/0/0', '0/0/0', '1/0/0'])
   })
 
   it('SEC-38: snapshots, a topic made again, a new controller, a loss of all power -> everything stays', async () => {
-    const { world, admin } = await started({
+    const { stage, admin } = await started({
       nodes: 3,
       settings: { 'metadata.log.max.record.bytes.between.snapshots': 1_024 },
     })
-    const { nodes } = world.cluster
+    const { nodes } = stage
     const listed = () =>
-      world.done(
+      stage.done(
         Promise.all([admin.users.list(), admin.acls.list(), admin.quotas.describe({ user: '<default>' })]),
       )
-    await world.done(admin.users.create(ALICE))
-    await world.done(admin.users.setPassword({ ...ALICE, mechanisms: ['SCRAM-SHA-512'], iterations: 5_000 }))
-    await world.done(admin.quotas.set({ user: '<default>', clientId: 'c' }, { request_percentage: 12.5 }))
-    await world.done(admin.quotas.set({ ip: '::1' }, { connection_creation_rate: 5 }))
-    await world.done(admin.createTopic({ name: 'orders' }))
+    await stage.done(admin.users.create(ALICE))
+    await stage.done(admin.users.setPassword({ ...ALICE, mechanisms: ['SCRAM-SHA-512'], iterations: 5_000 }))
+    await stage.done(admin.quotas.set({ user: '<default>', clientId: 'c' }, { request_percentage: 12.5 }))
+    await stage.done(admin.quotas.set({ ip: '::1' }, { connection_creation_rate: 5 }))
+    await stage.done(admin.createTopic({ name: 'orders' }))
     for (let batch = 0; batch < 5; batch++) {
-      await world.done(
+      await stage.done(
         admin.acls.add(Array.from({ length: 201 }, (_, i) => ({ ...RULE, principal: `User:${batch}-${i}` }))),
       )
-      await world.pass(100)
+      await stage.pass(100)
     }
     const before = await listed()
     expect(before[0]).toEqual([
@@ -78,37 +74,36 @@ describe('users, rules and quotas', () => {
     expect(before[2]).toEqual([
       { entity: { user: '<default>', clientId: 'c', ip: null }, values: { request_percentage: 12.5 } },
     ])
-    await world.done(admin.deleteTopic('orders'))
-    await world.done(admin.createTopic({ name: 'orders' }))
+    await stage.done(admin.deleteTopic('orders'))
+    await stage.done(admin.createTopic({ name: 'orders' }))
     const active = nodes.find(({ server }) => server!.controller!.isActive)!
     active.losePower()
     expect(await listed()).toEqual(before)
     for (const node of nodes) if (node !== active) node.losePower()
-    for (const node of nodes) node.start()
-    await world.untilAllReady()
-    expect(world.events).toContain('metadata-snapshot-loaded')
-    expect(held(world)).toEqual(nodes.map(() => '1/1005/2'))
+    await stage.start()
+    expect(stage.events).toContain('metadata-snapshot-loaded')
+    expect(held(stage)).toEqual(nodes.map(() => '1/1005/2'))
     expect(await listed()).toEqual(before)
   })
 
   it('a locked cluster: its only super user -> cannot delete itself, and gets the answer to its own new password', async () => {
-    const { world, admin } = await started({
+    const { stage, admin } = await started({
       nodes: 3,
       settings: { login: 'required', authorizer: 'on', 'super.users': 'User:alice' },
     })
     const usersAs = (password: string) =>
-      world.cluster.client({ options: { auth: { user: 'alice', password } } }).client.admin.users
-    await world.done(admin.users.create(ALICE))
+      stage.newClient({ options: { auth: { user: 'alice', password } } }).admin.users
+    await stage.done(admin.users.create(ALICE))
     const users = usersAs(ALICE.password)
-    await expect(world.done(users.delete('alice'))).rejects.toMatchObject({ code: 'POLICY_VIOLATION' })
-    await world.done(users.setPassword({ ...ALICE, password: 'new' }))
-    expect(await world.done(usersAs('new').list())).toHaveLength(1)
+    await expect(stage.done(users.delete('alice'))).rejects.toMatchObject({ code: 'POLICY_VIOLATION' })
+    await stage.done(users.setPassword({ ...ALICE, password: 'new' }))
+    expect(await stage.done(usersAs('new').list())).toHaveLength(1)
   })
 
   it('SEC-36: the metadata log as a client reads it -> the user without salts and keys', async () => {
-    const { world, admin } = await started({ nodes: 1 })
-    await world.done(admin.users.create(ALICE))
-    const { entries } = await world.done(admin.readMetadataLog())
+    const { stage, admin } = await started({ nodes: 1 })
+    await stage.done(admin.users.create(ALICE))
+    const { entries } = await stage.done(admin.readMetadataLog())
     const { credentials } = decodeMetadataBatch(entries.at(-1)!).find(
       (record) => record.type === 'user-changed',
     )!
@@ -122,8 +117,8 @@ describe('users, rules and quotas', () => {
   })
 
   it('SEC-36: wrong calls -> an error with the cause, and never with the password', async () => {
-    const { world, admin } = await started({ nodes: 1 })
-    await world.done(admin.users.create(ALICE))
+    const { stage, admin } = await started({ nodes: 1 })
+    await stage.done(admin.users.create(ALICE))
     for (const [call, code, cause] of [
       [() => admin.users.create(ALICE), 'DUPLICATE_RESOURCE', 'exists already'],
       [() => admin.users.delete('bob'), 'RESOURCE_NOT_FOUND', 'no user "bob"'],
@@ -143,7 +138,7 @@ describe('users, rules and quotas', () => {
       ],
       [() => admin.quotas.set({ user: 'a' }, { rate: 1 } as never), 'INVALID_ARGUMENT', 'producer_byte_rate'],
     ] as const) {
-      const error = await world.done<unknown>(call()).catch((thrown: unknown) => thrown)
+      const error = await stage.done<unknown>(call()).catch((thrown: unknown) => thrown)
       expect(error).toMatchObject({ code, message: expect.stringContaining(cause) })
       expect(String(error)).not.toContain(ALICE.password)
     }

@@ -1,17 +1,18 @@
 // `admin.cluster.balance` on whole nodes: broker 4 has just joined three that hold all replicas.
+
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { BalanceOptions, BalanceResult } from '../../../src/client/admin/balance/balance-cluster.ts'
 import type { Admin, Client } from '../../../src/client/node.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
+import { type Stage, startStage } from '../../support/stage.ts'
 
 const RECORDS_PER_PARTITION = 20
 /** At this rate, each partition takes about 20 s to copy. */
 const SLOW = { throttleBytesPerSecond: 10_000, movesMax: 2 }
 
-let virtual: VirtualCluster
+let stage: Stage
 let client: Client
 let admin: Admin
-const done = <T>(work: Promise<T>): Promise<T> => virtual.done(work, 600_000)
+const done = <T>(work: Promise<T>): Promise<T> => stage.done(work, 600_000)
 const balance = (options: BalanceOptions = {}): Promise<BalanceResult> => done(admin.cluster.balance(options))
 const loads = async (): Promise<string[]> =>
   (await done(admin.brokers.list())).map(({ replicas, leaders }) => `${replicas}/${leaders}`)
@@ -30,15 +31,13 @@ async function begin(of: Admin, options: BalanceOptions = {}): Promise<{ readonl
       },
     })
     .catch((error: unknown) => error)
-  await virtual.until(() => isMoving)
+  await stage.until(() => isMoving)
   return { ended }
 }
 
 beforeEach(async () => {
-  virtual = new VirtualCluster({ seed: 1, nodes: 4, voters: 3 })
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  client = virtual.cluster.client().client
+  stage = await startStage({ seed: 1, nodes: 4, voters: 3 })
+  client = stage.newClient()
   admin = client.admin
   await done(admin.brokers.cordon({ broker: 4 }))
   await done(admin.createTopic({ name: 't', partitions: 4 }))
@@ -54,14 +53,14 @@ describe('cluster balance', () => {
     const plan = await done(admin.cluster.planBalance())
     expect(plan.brokers[3]!.after.bytes).toBeGreaterThan(3 * RECORDS_PER_PARTITION * 10_000)
     const underWay = new Set<number>()
-    const startMs = virtual.kernel.nowMs
+    const startMs = stage.nowMs
     const result = await balance({
       throttleBytesPerSecond: 50_000,
       movesMax: 2,
       onProgress: (now) => underWay.add(now.underWay),
     })
     expect(result).toEqual({ ...plan, failed: [], throttle: 'removed' })
-    expect(virtual.kernel.nowMs - startMs).toBeGreaterThan(5_000)
+    expect(stage.nowMs - startMs).toBeGreaterThan(5_000)
     expect(Math.max(...underWay)).toBe(2)
     expect(await loads()).toEqual(Array(4).fill('3/1'))
     const { partitions } = await done(admin.describeTopic('t'))
@@ -78,7 +77,7 @@ describe('cluster balance', () => {
   })
 
   it('its client is gone without cleaning up -> its moves keep their throttle, and the next run finishes the job', async () => {
-    const killed = virtual.cluster.client().client
+    const killed = stage.newClient()
     await begin(killed.admin)
     await done(killed.close())
     const left = await done(admin.listReassignments())
@@ -100,7 +99,7 @@ describe('cluster balance', () => {
 
   it('the new broker dies -> the run gives up, names it, and cleans up', async () => {
     const { ended } = await begin(admin)
-    virtual.cluster.node(4).kill()
+    stage.node(4).kill()
     expect(await done(ended)).toMatchObject({
       code: 'REASSIGNMENT_IN_PROGRESS',
       message: expect.stringContaining('down: [4]'),
@@ -109,8 +108,8 @@ describe('cluster balance', () => {
   })
 
   it('a broker with replicas is down -> its partitions are skipped', async () => {
-    virtual.cluster.node(3).kill()
-    await virtual.pass(10_000)
+    stage.node(3).kill()
+    await stage.pass(10_000)
     const { moves, skipped } = await balance(SLOW)
     expect([moves, skipped.length, await throttles()]).toEqual([[], 4, 0])
   })

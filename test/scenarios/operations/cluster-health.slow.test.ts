@@ -1,27 +1,26 @@
 // `admin.cluster.health` on whole nodes, as the gate of a rolling restart.
+
 import { describe, expect, it } from 'vitest'
 import type { ClusterHealthOptions } from '../../../src/client/admin/health/check-health.ts'
 import type { ClusterHealth } from '../../../src/client/admin/health/health-report.ts'
 import type { Client } from '../../../src/client/client.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
+import { Stage, startStage } from '../../support/stage.ts'
 
-let virtual: VirtualCluster
+let stage: Stage
 let client: Client
-const done = <T>(work: Promise<T>): Promise<T> => virtual.done(work, 120_000)
+const done = <T>(work: Promise<T>): Promise<T> => stage.done(work, 120_000)
 const health = (options: ClusterHealthOptions = {}, of = client): Promise<ClusterHealth> =>
   done(of.admin.cluster.health(options))
 const summary = ({ status, problems }: ClusterHealth): string =>
   [status, ...problems.map(({ code }) => code)].join(' ')
 
 async function start(settings: Record<string, string | number> = {}, seed = 1): Promise<void> {
-  virtual = new VirtualCluster({
+  stage = await startStage({
     seed,
     nodes: 3,
     settings: { 'offsets.topic.num.partitions': 1, ...settings },
   })
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  client = virtual.cluster.client().client
+  client = stage.newClient()
   await done(client.admin.createTopic({ name: 't', partitions: 3 }))
 }
 
@@ -41,12 +40,12 @@ describe('cluster health', () => {
     '%s of each broker in turn -> not healthy at once, and healthy only when it is back in every ISR',
     async (fault) => {
       await start({ 'broker.session.timeout.ms': 20_000 })
-      for (const node of virtual.cluster.nodes) {
+      for (const node of stage.nodes) {
         node[fault]()
         expect((await health()).status).not.toBe('healthy')
         if (fault === 'pause') node.resume()
         else {
-          await virtual.until(() => node.server === null)
+          await stage.until(() => node.server === null)
           node.start()
         }
         expect(summary(await health({ waitMs: 60_000 }))).toBe('healthy')
@@ -62,10 +61,10 @@ describe('cluster health', () => {
     async (delayMs) => {
       await start({ 'broker.session.timeout.ms': 20_000, 'broker.disconnect.grace.ms': 10_000 }, delayMs)
       const { quorum } = await health()
-      const node = virtual.cluster.nodes.find(({ id }) => id !== quorum!.leaderId)!
+      const node = stage.nodes.find(({ id }) => id !== quorum!.leaderId)!
       node.kill()
       node.start()
-      await virtual.pass(delayMs)
+      await stage.pass(delayMs)
       const { status } = await health()
       expect(status).toBe(node.isReady ? 'healthy' : 'degraded')
     },
@@ -73,42 +72,42 @@ describe('cluster health', () => {
 
   it('two of three nodes die -> unavailable without partition counts, also before the survivor notices', async () => {
     await start()
-    for (const id of [2, 3]) virtual.cluster.node(id).kill()
+    for (const id of [2, 3]) stage.node(id).kill()
     for (const pauseMs of [0, 20_000]) {
-      await virtual.pass(pauseMs)
-      const startMs = virtual.kernel.nowMs
+      await stage.pass(pauseMs)
+      const startMs = stage.nowMs
       const found = await health()
       expect(found).toMatchObject({ status: 'unavailable', quorum: null, partitions: null })
       expect(found.problems[0]!.code).toBe('no-controller')
-      expect(virtual.kernel.nowMs - startMs).toBeLessThan(7_000)
+      expect(stage.nowMs - startMs).toBeLessThan(7_000)
     }
   })
 
   it('one broker is cut off from the others -> the counts never come from its stale metadata', async () => {
     await start()
-    const names = virtual.cluster.nodes.map(({ name }) => name)
-    virtual.network.partition([names.slice(2), names.slice(0, 2)])
-    await virtual.pass(10_000)
+    const names = stage.nodes.map(({ name }) => name)
+    stage.network.partition([names.slice(2), names.slice(0, 2)])
+    await stage.pass(10_000)
     // A new client starts at a random broker.
     for (let i = 0; i < 6; i++) {
-      const found = await health({}, virtual.cluster.client().client)
+      const found = await health({}, stage.newClient())
       expect(summary(found)).toBe('degraded broker-cut-off partitions-under-replicated replicas-cut-off')
     }
   })
 
   it('the cluster is not running -> unknown, and a wait lasts until it has started', async () => {
-    virtual = new VirtualCluster({ seed: 1, nodes: 3 })
-    client = virtual.cluster.client().client
+    stage = new Stage({ seed: 1, nodes: 3 })
+    client = stage.newClient()
     expect(summary(await health({ waitMs: 10_000 }))).toBe('unknown unreachable')
     const waiting = client.admin.cluster.health({ waitMs: 60_000 })
-    await virtual.pass(15_000)
-    for (const node of virtual.cluster.nodes) node.start()
+    await stage.pass(15_000)
+    for (const node of stage.nodes) node.start()
     expect(summary(await done(waiting))).toBe('healthy')
   })
 
   it('a wait is aborted, or its client is closed -> it rejects', async () => {
     await start()
-    virtual.cluster.node(3).kill()
+    stage.node(3).kill()
     const abort = new AbortController()
     const waitMs = 3_600_000
     await expect(
@@ -123,7 +122,7 @@ describe('cluster health', () => {
     await start()
     await done(client.producer().send({ topic: 't', value: 'a' }))
     await done(client.consumer({ group: 'g', topics: ['t'], from: 'beginning' }).ready())
-    await virtual.pass(40_000)
+    await stage.pass(40_000)
     const found = await health()
     expect([summary(found), found.groups?.stalled]).toEqual(['healthy groups-stalled', ['g']])
   })
@@ -134,7 +133,7 @@ describe('cluster health', () => {
     const auth = { user: 'watcher', password: 'a-long-enough-password' }
     await done(admin.users.create({ name: auth.user, password: auth.password, iterations: 4_096 }))
     await done(admin.groups.reset({ group: 'g', to: 'end', topics: ['t'] }))
-    const watcher = virtual.cluster.client({ options: { auth } }).client
+    const watcher = stage.newClient({ options: { auth } })
     const summaries = [summary(await health({ waitMs: 3_600_000 }, watcher))]
     for (const resource of ['cluster', 'topic', 'group'] as const) {
       const name = resource === 'cluster' ? {} : { name: '*' }
@@ -147,7 +146,7 @@ describe('cluster health', () => {
       'healthy groups-unchecked',
       'healthy',
     ])
-    const stranger = virtual.cluster.client({ options: { auth: { ...auth, password: 'wrong' } } }).client
+    const stranger = stage.newClient({ options: { auth: { ...auth, password: 'wrong' } } })
     expect(summary(await health({ waitMs: 3_600_000 }, stranger))).toBe('unknown refused')
   })
 })

@@ -3,22 +3,21 @@ import { afterEach, describe, expect, it, vi } from 'vitest'
 import { SnapshotFiles } from '../../../src/controller/metadata-snapshots.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
-import { Stage } from '../recovery/stage.ts'
+import { startRecoverable } from '../recovery/operator.ts'
 
 afterEach(() => void vi.restoreAllMocks())
 
-async function start(options: Parameters<typeof Stage.start>[0]) {
-  const stage = await Stage.start({ voters: 1, nodes: 2, ...options })
-  const { virtual } = stage
-  const { admin } = virtual.cluster.client({ bootstrapNodes: [2] }).client
+async function start(options: Parameters<typeof startRecoverable>[0]) {
+  const stage = await startRecoverable({ voters: 1, nodes: 2, ...options })
+  const { admin } = stage.newClient({ bootstrapNodes: [2] })
   const server = stage.node(1).server!
   return {
-    virtual,
+    stage,
     admin,
     controller: server.controller!.voter!.controller,
-    metrics: async () => String((await virtual.done(new MetricsEndpoint(server).scrape())).body),
+    metrics: async () => String((await stage.done(new MetricsEndpoint(server).scrape())).body),
     failingTasks: async () => {
-      const { problems, notices } = await virtual.done(admin.cluster.health())
+      const { problems, notices } = await stage.done(admin.cluster.health())
       return [...problems, ...notices].flatMap(({ code, message }) =>
         code === 'task-failing' ? [message] : [],
       )
@@ -33,7 +32,7 @@ describe("the controller's tasks", () => {
   ])(
     'snapshots keep failing on a node %s -> metrics and health show it until one succeeds',
     async (_, hasDedicatedControllers, text) => {
-      const { virtual, admin, metrics, failingTasks } = await start({
+      const { stage, admin, metrics, failingTasks } = await start({
         hasDedicatedControllers,
         settings: { 'metadata.log.max.snapshot.interval.ms': 20_000 },
       })
@@ -41,9 +40,9 @@ describe("the controller's tasks", () => {
         .spyOn(SnapshotFiles.prototype, 'write')
         .mockRejectedValue(Object.assign(new Error('no space left'), { code: 'ENOSPC' }))
       const snapshot = async (name: string) => {
-        await virtual.pass(31_000)
-        await virtual.done(admin.createTopic({ name, replicationFactor: 1 }))
-        await virtual.pass(100)
+        await stage.pass(31_000)
+        await stage.done(admin.createTopic({ name, replicationFactor: 1 }))
+        await stage.pass(100)
       }
       for (const name of ['a', 'b', 'c']) await snapshot(name)
       expect(await failingTasks()).toEqual([`The background task metadata-snapshot of ${text}`])
@@ -52,17 +51,17 @@ describe("the controller's tasks", () => {
 
       write.mockRestore()
       await snapshot('d')
-      expect([await failingTasks(), virtual.failures]).toEqual([[], []])
+      expect([await failingTasks(), stage.failures]).toEqual([[], []])
     },
   )
 
   it('the commands of tasks are refused -> health names each task, but no topic; the work goes on afterwards', async () => {
-    const { virtual, admin, controller, failingTasks } = await start({
+    const { stage, admin, controller, failingTasks } = await start({
       nodes: 3,
       hasDedicatedControllers: true,
       settings: { 'leader.imbalance.check.interval.seconds': 5 },
     })
-    await virtual.done(admin.createTopic({ name: 'secret', replicationFactor: 1 }))
+    await stage.done(admin.createTopic({ name: 'secret', replicationFactor: 1 }))
     const runForTask = controller.runForTask.bind(controller)
     const refusal = vi.spyOn(controller, 'runForTask').mockImplementation((run) =>
       runForTask(run, () => {
@@ -70,15 +69,15 @@ describe("the controller's tasks", () => {
       }),
     )
     const grown = admin.alterReplicationFactor({ topic: 'secret', replicationFactor: 2, wait: true })
-    await virtual.pass(70_000)
+    await stage.pass(70_000)
     expect((await failingTasks()).sort()).toEqual([
       'The background task adjust-replicas of controller 1 keeps failing: SERVER_BUSY',
       'The background task balance-leaders of controller 1 keeps failing: SERVER_BUSY',
     ])
 
     refusal.mockRestore()
-    await virtual.done(grown)
-    await virtual.pass(6_000)
-    expect([await failingTasks(), virtual.failures]).toEqual([[], []])
+    await stage.done(grown)
+    await stage.pass(6_000)
+    expect([await failingTasks(), stage.failures]).toEqual([[], []])
   })
 })

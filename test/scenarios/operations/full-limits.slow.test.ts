@@ -1,26 +1,27 @@
 // Drives budgets and request limits to their ends through one client. At each, the client's other calls must still work, and the
 // number of requests must stay bounded.
+
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { text, type VltavaError } from '../../../src/client/node.ts'
 import { Router } from '../../../src/io/net/router.ts'
 import { QuotaManager } from '../../../src/security/quotas/quota-manager.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
+import { Stage } from '../../support/stage.ts'
 
 async function start({ memoryMib = Infinity, settings = {} }: Pick<Limit, 'memoryMib' | 'settings'>) {
-  const virtual = new VirtualCluster({
+  const stage = new Stage({
     seed: 1,
     nodes: 1,
     settings: { 'offsets.topic.num.partitions': 1, ...settings },
   })
-  const node = virtual.cluster.nodes[0]!
+  const node = stage.nodes[0]!
   node.start()
   Object.assign(node.currentIncarnation!.process, { memoryMaxBytes: memoryMib * 2 ** 20 })
-  await virtual.untilAllReady()
-  const { client } = virtual.cluster.client({ options: { clientId: 'crowd' } })
+  await stage.untilAllReady()
+  const client = stage.newClient({ options: { clientId: 'crowd' } })
   const topic = (name: string) => client.topic(name, { value: text() })
   const [events, other] = [topic('events'), topic('other')]
-  await virtual.done(Promise.all([events.create({ keyIndex: true }), other.create({ keyIndex: true })]))
-  return { virtual, client, topic, events, other }
+  await stage.done(Promise.all([events.create({ keyIndex: true }), other.create({ keyIndex: true })]))
+  return { stage, client, topic, events, other }
 }
 
 type Rig = Awaited<ReturnType<typeof start>>
@@ -163,14 +164,14 @@ async function startUsers(rig: Rig, { users, user }: Pick<Limit, 'users' | 'user
 
 /** Counts after a warm-up, in which the users start and their pauses grow. */
 async function requestsPerSecond(
-  { virtual, events }: Rig,
+  { stage, events }: Rig,
   { isBusy, warmUpMs = 1_000 }: Pick<Limit, 'isBusy'> & { readonly warmUpMs?: number },
 ): Promise<number> {
   const pass = async (ms: number): Promise<void> => {
-    const endMs = virtual.kernel.nowMs + ms
-    while (virtual.kernel.nowMs < endMs) {
-      if (isBusy) await virtual.done(events.send('', { key: 'unrelated' }))
-      await virtual.pass(isBusy ? 20 : ms)
+    const endMs = stage.nowMs + ms
+    while (stage.nowMs < endMs) {
+      if (isBusy) await stage.done(events.send('', { key: 'unrelated' }))
+      await stage.pass(isBusy ? 20 : ms)
     }
   }
   await pass(warmUpMs)
@@ -184,16 +185,16 @@ async function requestsPerSecond(
 
 it.each(LIMITS)('a full limit: $name -> nothing starves or spins', async (limit) => {
   const rig = await start(limit)
-  const { virtual, client, events, other } = rig
+  const { stage, client, events, other } = rig
   const outcomes = startUsers(rig, limit)
   expect(await requestsPerSecond(rig, limit)).toBeLessThan(limit.requestsPerSecondMax)
 
-  await virtual.done(other.send('stored', { key: 'probe' }), 100)
-  expect(await virtual.done(other.get('probe'), 100)).toMatchObject({ value: 'stored' })
-  await virtual.done(client.read({ topic: 'other' }), 100)
-  await virtual.done(events.send('', { key: 'awaited' }), 100)
-  expect(await virtual.done(outcomes)).toEqual(new Set(['served', limit.refusal ?? 'served']))
-  expect(virtual.failures).toEqual([])
+  await stage.done(other.send('stored', { key: 'probe' }), 100)
+  expect(await stage.done(other.get('probe'), 100)).toMatchObject({ value: 'stored' })
+  await stage.done(client.read({ topic: 'other' }), 100)
+  await stage.done(events.send('', { key: 'awaited' }), 100)
+  expect(await stage.done(outcomes)).toEqual(new Set(['served', limit.refusal ?? 'served']))
+  expect(stage.failures).toEqual([])
 })
 
 it.each<{ name: string; user: User }>([
@@ -202,24 +203,24 @@ it.each<{ name: string; user: User }>([
   { name: 'workers', user: run('work') },
 ])('throttled_requests is full -> $name pause, and other clients go on', async ({ user }) => {
   const rig = await start({})
-  const { virtual, client, other } = rig
-  const { client: bystander } = virtual.cluster.client()
+  const { stage, client, other } = rig
+  const bystander = stage.newClient()
   const setQuota = (rate: number | null) =>
-    virtual.done(bystander.admin.quotas.set({ clientId: 'crowd' }, { consumer_byte_rate: rate }))
+    stage.done(bystander.admin.quotas.set({ clientId: 'crowd' }, { consumer_byte_rate: rate }))
   const delay = vi.spyOn(QuotaManager.prototype, 'delay')
   onTestFinished(() => delay.mockRestore())
   await setQuota(1_000)
-  await virtual.done(other.send('x'.repeat(60_000), { key: 'a minute of quota' }))
-  await virtual.done(client.read({ topic: 'other' }))
+  await stage.done(other.send('x'.repeat(60_000), { key: 'a minute of quota' }))
+  await stage.done(client.read({ topic: 'other' }))
   const outcomes = startUsers(rig, { users: 20, user })
-  await virtual.until(() => delay.mock.calls.length > 0)
+  await stage.until(() => delay.mock.calls.length > 0)
   // A memory limit that is small enough would also refuse the sessions of these users.
   Object.assign(delay.mock.contexts[0] as QuotaManager, { delayedRequestsMaxBytes: 0 })
   expect(await requestsPerSecond(rig, { warmUpMs: 3_000 })).toBeLessThan(100)
 
-  await virtual.done(bystander.read({ topic: 'other' }), 100)
-  await virtual.done(rig.events.send('', { key: 'awaited' }), 100)
+  await stage.done(bystander.read({ topic: 'other' }), 100)
+  await stage.done(rig.events.send('', { key: 'awaited' }), 100)
   await setQuota(null)
-  expect(await virtual.done(outcomes, 3_000)).toEqual(new Set(['served']))
-  expect(virtual.failures).toEqual([])
+  expect(await stage.done(outcomes, 3_000)).toEqual(new Set(['served']))
+  expect(stage.failures).toEqual([])
 })

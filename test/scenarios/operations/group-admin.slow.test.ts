@@ -1,4 +1,5 @@
 // Groups as an operator sees them: Admin.groups on virtual time.
+
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { LagMeter, RecordTimestampCache } from '../../../src/broker/requests/lag-meter.ts'
 import type { GroupDescription } from '../../../src/client/admin/group-description.ts'
@@ -8,11 +9,11 @@ import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { GROUP_METRICS } from '../../../src/server/metrics/group-metrics.ts'
 import { measureGroupLag } from '../../../src/server/metrics/lag-survey.ts'
 import { NO_SCRAPE } from '../../server/metrics/no-scrape.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
+import { type Stage, startStage } from '../../support/stage.ts'
 
-let virtual: VirtualCluster
+let stage: Stage
 let client: Client
-const done = <T>(work: Promise<T>): Promise<T> => virtual.done(work, 60_000)
+const done = <T>(work: Promise<T>): Promise<T> => stage.done(work, 60_000)
 const described = (): Promise<GroupDescription> => done(client.admin.groups.describe('g'))
 const stored = async (): Promise<unknown> => (await described()).partitions.map(({ position }) => position)
 const reset = async (options: Omit<ResetGroupOptions, 'group'>): Promise<readonly number[]> =>
@@ -30,10 +31,8 @@ async function fill(partitions: readonly number[] = [0, 1, 2]): Promise<void> {
 }
 
 beforeEach(async () => {
-  virtual = new VirtualCluster({ seed: 1, nodes: 3, settings: { 'offsets.topic.num.partitions': 3 } })
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  client = virtual.cluster.client().client
+  stage = await startStage({ seed: 1, nodes: 3, settings: { 'offsets.topic.num.partitions': 3 } })
+  client = stage.newClient()
   await done(
     client.admin.createTopic({
       name: 't',
@@ -46,7 +45,7 @@ beforeEach(async () => {
 
 afterEach(() => {
   vi.restoreAllMocks()
-  expect([...virtual.failures, ...virtual.logged]).toEqual([])
+  expect([...stage.failures, ...stage.logged]).toEqual([])
 })
 
 describe('Admin.groups', () => {
@@ -67,7 +66,7 @@ describe('Admin.groups', () => {
     )
     await done(admin.groups.delete('b'))
     await expect(done(admin.groups.delete('b'))).rejects.toMatchObject({ code: 'GROUP_ID_NOT_FOUND' })
-    virtual.cluster.node(1).kill()
+    stage.node(1).kill()
     expect(await done(admin.groups.list())).toEqual(
       ['a', 'c'].map((group) => ({ group, kind: 'consumer', state: 'empty', members: 0 })),
     )
@@ -129,7 +128,7 @@ describe('Admin.groups', () => {
     await reset({ to: 4, topics: ['t'] })
     const frozen = ((await described()).coordinator % 3) + 1
     const { partitions } = await done(client.admin.describeTopic('t'))
-    virtual.cluster.node(frozen).pause()
+    stage.node(frozen).pause()
     expect(await described()).toMatchObject({
       lag: null,
       partitions: partitions.map(({ leader }) => ({ lag: leader === frozen ? null : 6 })),
@@ -137,7 +136,7 @@ describe('Admin.groups', () => {
   })
 
   it('records arrive faster than they are handled, then stop -> falling behind in every view, then catching up', async () => {
-    const { client: reader, clock } = virtual.cluster.client()
+    const { client: reader, clock } = stage.cluster.client()
     const consumer = reader.consumer({ group: 'g', topics: ['t'] })
     consumer.run(() => new Promise<void>((resolve) => clock.setTimer(500, resolve))).catch(() => {})
     await done(consumer.ready())
@@ -148,12 +147,12 @@ describe('Admin.groups', () => {
           [0, 0, 1, 1, 2, 2].map((partition) => producer.send({ topic: 't', partition, value: 'v' })),
         ),
       )
-      await virtual.pass(1_000)
+      await stage.pass(1_000)
     }
     const views = async (): Promise<unknown> => {
       const { verdict, coordinator } = await described()
       const surveyed = (await done(client.admin.surveys.lags())).flatMap(({ answer }) => answer!.groups)
-      const node = { broker: virtual.cluster.node(coordinator).server!.broker, controller: null }
+      const node = { broker: stage.node(coordinator).server!.broker, controller: null }
       const row = GROUP_METRICS.find(({ name }) => name === 'vltava_group_falling_behind')!
       const [sample] = await done(
         Promise.resolve(row.samples(node, { ...NO_SCRAPE, groups: () => measureGroupLag(node.broker) })),
@@ -162,7 +161,7 @@ describe('Admin.groups', () => {
     }
     expect(await views()).toEqual(['falling behind', 'falling behind', 1])
     expect((await described()).lagGrowthPerSecond).toBeGreaterThan(2)
-    await virtual.pass(15_000)
+    await stage.pass(15_000)
     expect((await described()).lagGrowthPerSecond).toBeLessThan(0)
     expect(await views()).toEqual(['catching up', 'catching up', 0])
   })
@@ -170,7 +169,7 @@ describe('Admin.groups', () => {
   it('an active group -> the measurement for its history replaces every sixth for its trend', async () => {
     await done(client.consumer({ group: 'g', topics: ['t'] }).ready())
     const measure = vi.spyOn(LagMeter.prototype, 'measure')
-    await virtual.pass(70_000)
+    await stage.pass(70_000)
     const purposes = measure.mock.calls
       .filter(([{ relay }]) => relay)
       .map(([{ skipsAges }]) => (skipsAges ? 'trend' : 'history'))
@@ -188,7 +187,7 @@ describe('Admin.groups', () => {
     ])
       await expect(call()).rejects.toMatchObject({ code: 'NON_EMPTY_GROUP' })
     const verdictAfter = async (ms: number): Promise<string> => {
-      await virtual.pass(ms)
+      await stage.pass(ms)
       return (await described()).verdict
     }
     expect(await verdictAfter(31_000)).toBe('ok')

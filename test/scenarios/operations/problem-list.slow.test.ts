@@ -1,4 +1,5 @@
 // The problems that brokers report, as the health check and the metrics show them.
+
 import { afterEach, describe, expect, it } from 'vitest'
 import {
   type Client,
@@ -8,24 +9,22 @@ import {
   text,
 } from '../../../src/index.ts'
 import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
+import { type Stage, startStage } from '../../support/stage.ts'
 
-let virtual: VirtualCluster
+let stage: Stage
 let client: Client
-const done = <T>(work: Promise<T>): Promise<T> => virtual.done(work, 60_000)
+const done = <T>(work: Promise<T>): Promise<T> => stage.done(work, 60_000)
 const jobs = () => client.topic('jobs', { value: text() })
 const send = (...values: string[]): Promise<unknown> =>
   done(jobs().sendAll(values.map((value) => ({ value }))))
 
 async function start(settings: Record<string, string | number> = {}): Promise<void> {
-  virtual = new VirtualCluster({
+  stage = await startStage({
     seed: 1,
     nodes: 3,
     settings: { 'offsets.topic.num.partitions': 1, 'transaction.state.log.num.partitions': 1, ...settings },
   })
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  client = virtual.cluster.client().client
+  client = stage.newClient()
   await done(client.admin.createTopic({ name: 'jobs' }))
 }
 
@@ -37,7 +36,7 @@ async function work(options: QueueWorkerOptions = {}): Promise<QueueWorker> {
       if (value === 'hang') await new Promise(() => {})
       if (value === 'slow')
         await new Promise<void>((resolve) =>
-          virtual.cluster.node(1).server!.broker!.environment.clock.setTimer(10_000, resolve),
+          stage.node(1).server!.broker!.environment.clock.setTimer(10_000, resolve),
         )
       if (value === 'fail') throw new Error('later')
       if (value === 'bad') throw new PermanentError('never')
@@ -45,14 +44,14 @@ async function work(options: QueueWorkerOptions = {}): Promise<QueueWorker> {
     { retry: { backoff: '1h' }, shutdownTimeout: 0, ...options },
   )
   await done(worker.ready())
-  await virtual.pass(3_000)
+  await stage.pass(3_000)
   return worker
 }
 
 /** The samples of `vltava_problems` above 0 on all running nodes, and the number of nodes that have the metric. */
 async function scraped(): Promise<{ readonly samples: string[]; readonly reporters: number }> {
   const bodies: string[] = []
-  for (const { server } of virtual.cluster.nodes)
+  for (const { server } of stage.nodes)
     if (server !== null) bodies.push(String((await done(new MetricsEndpoint(server).scrape())).body))
   const found = bodies.join('').matchAll(/^vltava_problems\{code="(.*)",severity="(.*)"\} (\d+)$/gm)
   return {
@@ -75,20 +74,20 @@ async function summary(): Promise<string> {
 }
 
 afterEach(() => {
-  expect(virtual.failures).toEqual([])
-  expect(virtual.events).not.toContain('problems-not-measured')
+  expect(stage.failures).toEqual([])
+  expect(stage.events).not.toContain('problems-not-measured')
 })
 
 describe('the problems of queues', () => {
   it('a worker is idle, then slow, then hangs -> stalled only then, which holds up no restart', async () => {
     await start()
     await work()
-    await virtual.pass(35_000)
+    await stage.pass(35_000)
     await send('slow', 'slow', 'slow', 'slow', 'hang', 'ok')
     expect(await summary()).toBe('healthy')
-    await virtual.pass(38_000)
+    await stage.pass(38_000)
     expect(await summary()).toBe('healthy')
-    await virtual.pass(35_000)
+    await stage.pass(35_000)
     expect(await summary()).toBe('degraded queue-stalled')
     expect((await done(client.admin.cluster.health())).status).toBe('healthy')
   })
@@ -108,7 +107,7 @@ describe('the problems of queues', () => {
     await send('ok')
     await done((await work()).close())
     await send('ok', 'ok', 'ok')
-    await virtual.pass(3_000)
+    await stage.pass(3_000)
     expect(await summary()).toBe('healthy queue-without-workers')
     await done(client.admin.deleteRecords({ topic: 'jobs', partition: 0, before: 4 }))
     expect(await summary()).toBe('degraded queue-losing-records')
@@ -138,7 +137,7 @@ describe('the problems of queues', () => {
     await done((await work()).close())
     await send('ok')
     expect(await summary()).toBe('healthy queue-without-workers')
-    const health = await done(virtual.cluster.client({ options: { auth } }).client.admin.cluster.health())
+    const health = await done(stage.newClient({ options: { auth } }).admin.cluster.health())
     expect(health.notices).toMatchObject([{ code: 'queue-without-workers' }])
     expect(JSON.stringify(health)).not.toMatch(/jobs|"q\\"/)
   })
@@ -153,13 +152,13 @@ describe('the problems of brokers', () => {
     const producer = client.producer()
     for (let i = 0; i < 3; i++) await done(producer.send({ topic: 't', value: new Uint8Array(10_000) }))
     const { replicas } = (await done(client.admin.describeTopic('t'))).partitions[0]!
-    const [damaged, intact] = replicas.map((id) => virtual.cluster.node(id))
+    const [damaged, intact] = replicas.map((id) => stage.node(id))
     intact!.kill()
-    await virtual.pass(15_000)
+    await stage.pass(15_000)
     expect(damaged!.disk.fileSystem.flip(`/data/topics/${topicId}/0/${'0'.repeat(20)}.log`, 900, 1)).toBe(
       true,
     )
-    await virtual.pass(10_000)
+    await stage.pass(10_000)
     expect(await summary()).toBe('degraded broker-down partitions-under-replicated logs-damaged')
     expect((await done(client.admin.cluster.health())).problems[0]!.advice).toContain('do not erase its disk')
     intact!.start()
@@ -169,23 +168,23 @@ describe('the problems of brokers', () => {
 
   it('the reporter dies, and then the majority -> the metrics come from the next broker, and from the survivor', async () => {
     await start()
-    virtual.cluster.node(1).kill()
-    await virtual.pass(15_000)
+    stage.node(1).kill()
+    await stage.pass(15_000)
     expect(await summary()).toBe('degraded broker-down partitions-under-replicated')
-    virtual.cluster.node(2).kill()
-    await virtual.pass(15_000)
+    stage.node(2).kill()
+    await stage.pass(15_000)
     expect((await scraped()).samples).toContain('unavailable no-controller')
   })
 
   it('a broker freezes -> a scrape neither waits for the check nor repeats a healthy result, and the next one has the cause', async () => {
     await start()
-    const endpoint = new MetricsEndpoint(virtual.cluster.node(1).server!)
+    const endpoint = new MetricsEndpoint(stage.node(1).server!)
     const scrape = async (): Promise<string> => String((await done(endpoint.scrape())).body)
     expect(await scrape()).not.toMatch(/^vltava_problems.* 1$/m)
-    await virtual.pass(10_000)
-    virtual.cluster.node(3).pause()
+    await stage.pass(10_000)
+    stage.node(3).pause()
     expect(await scrape()).toContain('vltava_problems{code="problems-unchecked",severity="unknown"} 1')
-    await virtual.pass(10_000)
+    await stage.pass(10_000)
     const next = await scrape()
     expect(next).toMatch(/^vltava_problems\{code="broker-(down|unreachable)",severity="degraded"\} 1$/m)
     expect(next).not.toContain('code="problems-unchecked",severity="unknown"} 1')

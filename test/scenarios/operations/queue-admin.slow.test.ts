@@ -1,4 +1,5 @@
 // Queues as an operator sees them: Admin.queues, dead letters and the health check, on virtual time.
+
 import { afterEach, describe, expect, it } from 'vitest'
 import {
   type Client,
@@ -8,15 +9,15 @@ import {
   type QueueWorkerOptions,
   text,
 } from '../../../src/index.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
+import { type Stage, startStage } from '../../support/stage.ts'
 
 const DLQ = 'dlq.jobs.q'
 const RETRY = 'retry.jobs.q'
 
-let virtual: VirtualCluster
+let stage: Stage
 let client: Client
 let seen: string[]
-const done = <T>(work: Promise<T>): Promise<T> => virtual.done(work, 60_000)
+const done = <T>(work: Promise<T>): Promise<T> => stage.done(work, 60_000)
 const described = (queue = 'q'): Promise<QueueDescription> => done(client.admin.queues.describe(queue))
 const jobs = (topic = 'jobs') => client.topic(topic, { value: text() })
 const send = (values: readonly string[], topic?: string): Promise<unknown> =>
@@ -27,10 +28,8 @@ async function start(): Promise<void> {
     'offsets.topic.num.partitions': 3,
     'transaction.state.log.num.partitions': 1,
   }
-  virtual = new VirtualCluster({ seed: 1, nodes: 3, settings })
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  client = virtual.cluster.client().client
+  stage = await startStage({ seed: 1, nodes: 3, settings })
+  client = stage.newClient()
   seen = []
   await done(client.admin.createTopic({ name: 'jobs' }))
 }
@@ -51,12 +50,12 @@ async function work(
     { retry: { backoff: '1h' }, shutdownTimeout: 0, ...options },
   )
   await done(worker.ready())
-  await virtual.pass(3_000)
+  await stage.pass(3_000)
   return worker
 }
 
 afterEach(() => {
-  expect(virtual.failures).toEqual([])
+  expect(stage.failures).toEqual([])
 })
 
 describe('Admin.queues', () => {
@@ -116,7 +115,7 @@ describe('Admin.queues', () => {
     const worker = await work()
     await done(client.admin.deleteTopic(DLQ))
     await send(['bad'])
-    await virtual.pass(15_000)
+    await stage.pass(15_000)
     expect(await described()).toMatchObject({
       ...{ deadLettering: 1, dead: 0 },
       topics: [{ partitions: [{ deadLetterError: expect.stringContaining(DLQ) }] }, {}],
@@ -131,7 +130,7 @@ describe('Admin.queues', () => {
     ])
     await done(client.admin.createTopic({ name: DLQ }))
     await work()
-    await virtual.pass(30_000)
+    await stage.pass(30_000)
     expect(await described()).toMatchObject({ deadLettering: 0, dead: 1 })
     expect((await done(client.admin.cluster.health())).problems).toEqual([])
   })
@@ -141,8 +140,8 @@ describe('Admin.queues', () => {
     await done(client.admin.createTopic({ name: DLQ, replicationFactor: 1 }))
     await send(['fail'])
     await work()
-    virtual.cluster.node((await done(client.admin.describeTopic(DLQ))).partitions[0]!.leader!).kill()
-    await virtual.pass(15_000)
+    stage.node((await done(client.admin.describeTopic(DLQ))).partitions[0]!.leader!).kill()
+    await stage.pass(15_000)
     expect(await described()).toMatchObject({
       ...{ backoff: 1, delayed: 0, dead: null },
       warnings: [`The dead letters in "${DLQ}" were not counted. It took over 5000 ms.`],
@@ -177,7 +176,7 @@ describe('Admin.queues', () => {
 
   it('reset of a new queue to a time -> its first worker starts there', async () => {
     await start()
-    const startMs = Math.floor(virtual.cluster.node(1).currentIncarnation!.clock.wallMs())
+    const startMs = Math.floor(stage.node(1).currentIncarnation!.clock.wallMs())
     const producer = client.producer()
     for (const age of [3_000, 2_000, 1_000])
       await done(producer.send({ topic: 'jobs', value: 'ok', timestampMs: startMs - age }))

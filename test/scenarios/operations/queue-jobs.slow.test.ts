@@ -1,4 +1,5 @@
 // Single jobs, the pause and the pin, through Admin.queues on virtual time.
+
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { ShareGroupCoordinator } from '../../../src/broker/groups/share-group-coordinator.ts'
 import {
@@ -14,13 +15,13 @@ import {
   VltavaError,
 } from '../../../src/index.ts'
 import { holdTransaction } from '../../client/admin/held-transaction.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
+import { type Stage, startStage } from '../../support/stage.ts'
 
-let virtual: VirtualCluster
+let stage: Stage
 let client: Client
 let queues: QueueAdmin
 let seen: string[]
-const done = <T>(work: Promise<T>): Promise<T> => virtual.done(work, 60_000)
+const done = <T>(work: Promise<T>): Promise<T> => stage.done(work, 60_000)
 const topic = () => client.topic('jobs', { value: text() })
 const send = (values: readonly string[], partition = 0) =>
   done(topic().sendAll(values.map((value) => ({ value, partition, key: 'k' }))))
@@ -37,8 +38,7 @@ const problems = async (): Promise<string[]> => {
   const health = await done(client.admin.cluster.health())
   return [...health.problems, ...health.notices].map(({ code }) => code)
 }
-const leader = async () =>
-  virtual.cluster.node((await done(client.admin.describeTopic('jobs'))).partitions[0]!.leader!)
+const leader = async () => stage.node((await done(client.admin.describeTopic('jobs'))).partitions[0]!.leader!)
 const refusal = (call: Promise<unknown>): Promise<string> =>
   done(
     call.then(
@@ -49,10 +49,8 @@ const refusal = (call: Promise<unknown>): Promise<string> =>
 
 async function start(options: { partitions?: number; replicationFactor?: number } = {}): Promise<void> {
   const settings = { 'offsets.topic.num.partitions': 1, 'transaction.state.log.num.partitions': 1 }
-  virtual = new VirtualCluster({ seed: 1, nodes: 3, settings })
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  client = virtual.cluster.client({ options: { clientId: 'mailer' } }).client
+  stage = await startStage({ seed: 1, nodes: 3, settings })
+  client = stage.newClient({ options: { clientId: 'mailer' } })
   queues = client.admin.queues
   seen = []
   await done(client.admin.createTopic({ name: 'jobs', ...options }))
@@ -71,14 +69,14 @@ async function work(options: QueueWorkerOptions = {}): Promise<QueueWorker> {
     { retry: { backoff: '1h' }, shutdownTimeout: 0, ...options },
   )
   await done(worker.ready())
-  await virtual.pass(3_000)
+  await stage.pass(3_000)
   return worker
 }
 
 /** Also waits until the leaders have unloaded the queue. */
 async function stop(worker: QueueWorker): Promise<void> {
   await done(worker.close())
-  await virtual.pass(5_000)
+  await stage.pass(5_000)
 }
 
 const failWrites = () =>
@@ -88,7 +86,7 @@ const failWrites = () =>
 
 afterEach(() => {
   vi.restoreAllMocks()
-  expect(virtual.failures).toEqual([])
+  expect(stage.failures).toEqual([])
 })
 
 describe('queues.status and queues.jobs', () => {
@@ -97,7 +95,7 @@ describe('queues.status and queues.jobs', () => {
     await work()
     await done(client.admin.deleteTopic('dlq.jobs.q'))
     const receipts = await send(['ok', 'fail', 'bad', 'hang', 'ok'])
-    await virtual.pass(3_000)
+    await stage.pass(3_000)
     const found = await done(Promise.all(receipts.map((receipt) => queues.status('q', receipt))))
     expect(found).toMatchObject([
       { state: 'finished', attempt: null, timestampMs: receipts[0]!.timestampMs },
@@ -130,7 +128,7 @@ describe('queues.status and queues.jobs', () => {
     await send(['ok'])
     const load = vi.spyOn(ShareGroupCoordinator.prototype, 'loadState')
     expect(await statesOf(0, 1, 2)).toEqual(['finished', 'backoff', 'waiting'])
-    await virtual.pass(10_000)
+    await stage.pass(10_000)
     expect(await listed()).toEqual(['0@1#2', '0@2#1'])
     expect(await done(queues.retry('q'))).toEqual({ retried: 0, warnings: [] })
     expect(load).not.toHaveBeenCalled()
@@ -151,8 +149,8 @@ describe('queues.status and queues.jobs', () => {
       failWrites()
       seen.push('ran')
     })
-    await virtual.until(() => seen.length > 0)
-    await virtual.pass(500)
+    await stage.until(() => seen.length > 0)
+    await stage.pass(500)
     expect(await refusal(queues.status('q', at(0), { timeoutMs: 2_000 }))).toContain('REQUEST_TIMED_OUT')
     vi.restoreAllMocks()
     expect(await statesOf(0)).toEqual(['finished'])
@@ -200,9 +198,9 @@ describe('queues.status and queues.jobs', () => {
       throw new Error('abort')
     })
     await expect(done(aborted)).rejects.toThrow('abort')
-    await virtual.pass(500)
+    await stage.pass(500)
     const receipt = await done(client.transaction((tx) => tx.send(record)))
-    await virtual.pass(500)
+    await stage.pass(500)
     await done(holdTransaction(client, 'open', [record]))
     expect((await done(queues.status('q', receipt))).state).toBe('waiting')
     expect(await statesOf(0, 1, 3, 4)).toEqual(['no-record', 'no-record', 'no-record', 'uncommitted'])
@@ -218,7 +216,7 @@ describe('queues.status and queues.jobs', () => {
     await createQueue()
     await done(client.admin.deleteTopic('jobs'))
     for (const name of ['jobs', 'mail']) await done(client.admin.createTopic({ name }))
-    await done(virtual.cluster.client().client.producer().send({ topic: 'jobs', value: 'new' }))
+    await done(stage.newClient().producer().send({ topic: 'jobs', value: 'new' }))
     for (const [address, expected] of [
       [receipt, /OFFSET_OUT_OF_RANGE .*recreated or restored/],
       [JSON.parse(JSON.stringify(receipt)), /OFFSET_OUT_OF_RANGE .*another timestamp/],
@@ -239,7 +237,7 @@ describe('queues.status and queues.jobs', () => {
     await stop(await work())
     const node = await leader()
     node.kill()
-    await virtual.pass(15_000)
+    await stage.pass(15_000)
     const scope = { topic: 'jobs', timeoutMs: 5_000 }
     expect(await refusal(queues.status('q', at(0), { timeoutMs: 5_000 }))).toContain('jobs/0: ')
     expect(await refusal(queues.jobs('q', scope))).toContain('jobs/0: ')
@@ -263,7 +261,7 @@ describe('queues.retry', () => {
       [2, 0],
     ] as const)
       expect(await done(queues.retry('q', { job: at(offset) }))).toMatchObject({ retried })
-    await virtual.pass(1_000)
+    await stage.pass(1_000)
     expect(seen.splice(0)).toEqual(['0@1#2'])
     await stop(worker)
     const node = await leader()
@@ -271,11 +269,11 @@ describe('queues.retry', () => {
       .spyOn(ShareGroupCoordinator.prototype, 'loadState')
       .mockRejectedValue(new VltavaError('COORDINATOR_LOAD_IN_PROGRESS'))
     const retry = queues.retry('q')
-    await virtual.pass(4_000)
+    await stage.pass(4_000)
     load.mockRestore()
     expect(await done(retry)).toMatchObject({ retried: 3 })
     node.kill()
-    await virtual.pass(15_000)
+    await stage.pass(15_000)
     await work()
     expect(seen.toSorted()).toEqual(['0@0#2', '0@1#3', '1@0#2'])
   })
@@ -301,7 +299,7 @@ describe('queues.pause and queues.pin', () => {
     await done(queues.pause('q', { timeoutMs: 3_000 }))
     for (const partition of [1, 2]) await send(['ok'], partition)
     await done(queues.retry('q'))
-    await virtual.pass(40_000)
+    await stage.pass(40_000)
     expect([seen, await problems()]).toEqual([[], ['queue-paused']])
     expect(await done(queues.list())).toEqual([{ queue: 'q', members: 1, isPaused: true }])
     const { isPaused, topics } = await done(queues.describe('q'))
@@ -312,7 +310,7 @@ describe('queues.pause and queues.pin', () => {
       'paused',
     ])
     await done(queues.resume('q'))
-    await virtual.pass(2_000)
+    await stage.pass(2_000)
     expect(seen.toSorted()).toEqual(['0@0#2', '1@0#1', '2@0#1'])
   })
 
@@ -328,13 +326,13 @@ describe('queues.pause and queues.pin', () => {
     await start()
     await work()
     await send(['fail'])
-    for (const { disk } of virtual.cluster.nodes) disk.extraDelayMs = () => 700
+    for (const { disk } of stage.nodes) disk.extraDelayMs = () => 700
     await send(Array(500).fill('ok'))
     await done(queues.pause('q'))
     const { counts } = (await leader()).server!.broker!.shares
     const { delivered } = counts
     expect(await done(queues.retry('q'))).toMatchObject({ retried: 1 })
-    await virtual.pass(10_000)
+    await stage.pass(10_000)
     expect([counts.delivered, await statesOf(0)]).toEqual([delivered, ['waiting']])
   })
 
@@ -367,7 +365,7 @@ describe('queues.pause and queues.pin', () => {
     expect(await problems()).toEqual(['queue-policy-conflict'])
     await done(queues.pin('q', { attempts: 90 }))
     await work({ retry: { attempts: 3 } })
-    await virtual.pass(15_000)
+    await stage.pass(15_000)
     expect([await policy(), await problems()]).toMatchObject([{ deliveryCountLimit: 90, isPinned: true }, []])
     await done(queues.unpin('q'))
     await work({ retry: { attempts: 4 } })
@@ -387,7 +385,7 @@ describe('queues.pause and queues.pin', () => {
       await done(queues.pin('q', { backoff: '1h', ...policy }))
       await send([first, ...Array(count).fill('ok')])
       await work({ concurrency: 5 })
-      await virtual.pass(40_000)
+      await stage.pass(40_000)
       const [partition] = (await done(queues.describe('q'))).topics[0]!.partitions
       expect(partition).toMatchObject({ waiting: count, hold: { reason } })
       expect([partition!.blockedReason, await problems(), await listed({ limit: 2 })]).toEqual([

@@ -1,15 +1,16 @@
 // A cluster grows from one broker to three and shrinks again, on whole nodes.
+
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
 import { text } from '../../../src/client/node.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
+import { Stage } from '../../support/stage.ts'
 
 const INTERNAL = ['__consumer_offsets', '__transaction_state', '__vltava_timers', 'dlq.t.g', 'retry.t.g']
 
-let virtual: VirtualCluster
+let stage: Stage
 let client: Client
-const done = <T>(work: Promise<T>): Promise<T> => virtual.done(work, 120_000)
-const node = (id: number) => virtual.cluster.nodes[id - 1]!
+const done = <T>(work: Promise<T>): Promise<T> => stage.done(work, 120_000)
+const node = (id: number) => stage.nodes[id - 1]!
 
 /** The distinct numbers of in-sync replicas of each topic. */
 async function inSync(): Promise<Record<string, number[]>> {
@@ -30,16 +31,16 @@ async function startOne(settings: Record<string, number> = {}): Promise<void> {
     'transaction.state.log.num.partitions': 1,
     'timer.topic.num.partitions': 1,
   }
-  virtual = new VirtualCluster({ seed: 3, nodes: 3, voters: 1, settings: { ...sizes, ...settings } })
+  stage = new Stage({ seed: 3, nodes: 3, voters: 1, settings: { ...sizes, ...settings } })
   node(1).start()
-  await virtual.until(() => node(1).isReady)
-  client = virtual.cluster.client().client
+  await stage.until(() => node(1).isReady)
+  client = stage.newClient()
   await done(client.admin.createTopic({ name: 't', partitions: 2 }))
 }
 
 async function grow(): Promise<void> {
   for (const id of [2, 3]) node(id).start()
-  await virtual.untilAllReady()
+  await stage.untilAllReady()
 }
 
 /** Writes to the topic and to all three coordinators. */
@@ -56,16 +57,16 @@ async function decommission(broker: number): Promise<void> {
     )
     expect([stuck, round < 100]).toEqual([[], true])
     if (moves.length + underWay === 0) break
-    await virtual.pass(100)
+    await stage.pass(100)
   }
   node(broker).stop()
-  await virtual.pass(15_000)
+  await stage.pass(15_000)
   await done(client.admin.brokers.unregister({ broker }))
 }
 
 describe('the replication factor', () => {
   afterEach(() => {
-    expect([virtual.failures, virtual.logged]).toEqual([[], []])
+    expect([stage.failures, stage.logged]).toEqual([[], []])
   })
 
   it('one broker becomes three, one, and three again -> internal topics follow, and health names the others', async () => {
@@ -73,7 +74,7 @@ describe('the replication factor', () => {
     await done(client.admin.createTopic({ name: 'single', replicationFactor: 1 }))
     const worker = client.topic('t', { value: text() }).consume('g', () => {}, { deadLetter: true })
     await done(useEverything())
-    await virtual.pass(1_000)
+    await stage.pass(1_000)
     await done(worker.close())
     const grown = { ...Object.fromEntries(INTERNAL.map((name) => [name, [3]])), single: [1], t: [1] }
 
@@ -84,7 +85,7 @@ describe('the replication factor', () => {
       })()
       await grow()
       if (isFirstTime) expect((await done(client.admin.cluster.balance())).failed).toEqual([])
-      await virtual.pass(1_000)
+      await stage.pass(1_000)
       isGrowing = false
       await done(writes)
       expect(await inSync()).toEqual(grown)
@@ -107,7 +108,7 @@ describe('the replication factor', () => {
     await startOne({ 'offsets.topic.replication.factor': 1, 'default.replication.factor': 1 })
     await done(client.admin.groups.reset({ group: 'g', topics: ['t'], to: 'end' }))
     await grow()
-    await virtual.pass(2_000)
+    await stage.pass(2_000)
     expect([await inSync(), await replicaProblems()]).toEqual([{ __consumer_offsets: [1], t: [1] }, []])
   })
 
@@ -115,7 +116,7 @@ describe('the replication factor', () => {
     await startOne()
     await grow()
     node(3).stop()
-    await virtual.until(() => node(3).server === null)
+    await stage.until(() => node(3).server === null)
     const obstacles = new Set<string | null>()
     const change = client.admin.alterReplicationFactor({
       topic: 't',
@@ -123,7 +124,7 @@ describe('the replication factor', () => {
       wait: true,
       onProgress: ({ obstacle }) => obstacles.add(obstacle),
     })
-    await virtual.until(() => obstacles.size > 0)
+    await stage.until(() => obstacles.size > 0)
     expect([...obstacles]).toEqual([expect.stringContaining('t/0 needs more brokers that are up')])
     expect(await done(client.admin.describeTopic('t'))).toMatchObject({
       requestedReplicationFactor: 3,

@@ -2,7 +2,7 @@ import { getEventListeners } from 'node:events'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { read } from '../../../src/formats/protocol/fetch.ts'
 import { Connection } from '../../../src/io/net/connection.ts'
-import { failureOf, forged, play, topic, valuesOf } from './stage.ts'
+import { failureOf, forged, play, topic, valuesOf } from './scene.ts'
 
 /** Calls back whenever a read request has been sent. */
 function onReadRequest(callback: () => void): void {
@@ -20,10 +20,10 @@ function onReadRequest(callback: () => void): void {
 
 describe('reads and sessions with a signal', () => {
   it('aborted in each kind of wait -> ABORTED at once, and no further request', () =>
-    play({}, async ({ client, virtual, send, starve, sleep, timed, observer, followers }) => {
+    play({}, async ({ client, stage, send, starve, sleep, timed, observer, followers }) => {
       starve(observer)
       const after = (await send('a')).token
-      virtual.cluster.node(followers[0]).kill()
+      stage.node(followers[0]).kill()
       let requests = 0
       onReadRequest(() => requests++)
       const waits = {

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import type { Consumer } from '../../../src/client/consumer/consumer.ts'
 import type { ConsumerOptions } from '../../../src/client/consumer/consumer-options.ts'
-import { lines } from '../virtual-topic.ts'
-import { forged, play, type Stage, take, textOf, topic, valuesOf } from './stage.ts'
+import { lines } from '../../support/stage.ts'
+import { forged, play, type Scene, take, textOf, topic, valuesOf } from './scene.ts'
 
 function causal(
-  { client }: Stage,
+  { client }: Scene,
   options: Partial<ConsumerOptions> = {},
 ): { consumer: Consumer; problems: string[] } {
   const problems: string[] = []
@@ -18,8 +18,8 @@ function causal(
 
 describe('causal consumers', () => {
   it('an answer that arrives first -> it waits for its question, and health says so', () =>
-    play({ partitions: 2 }, async (stage) => {
-      const { client, send, sleep } = stage
+    play({ partitions: 2 }, async (scene) => {
+      const { client, send, sleep } = scene
       const question = await send('question')
       const answerer = client.consumer({ topic, from: 'beginning' })
       for await (const record of answerer) {
@@ -34,7 +34,7 @@ describe('causal consumers', () => {
         'vltava-depends-on',
         question.token,
       ])
-      const { consumer, problems } = causal(stage)
+      const { consumer, problems } = causal(scene)
       consumer.pause([0])
       const taken = take(consumer, 2)
       await sleep(500)
@@ -42,7 +42,7 @@ describe('causal consumers', () => {
       consumer.resume()
       expect([await taken, problems]).toEqual([['question', 'answer'], []])
       for (const options of [{ partitions: [1] }, { from: { 0: 'end', 1: 0 } }] as const) {
-        const other = causal(stage, options)
+        const other = causal(scene, options)
         expect([await take(other.consumer, 1), other.problems]).toEqual([['answer'], []])
       }
     }))
@@ -54,10 +54,10 @@ describe('causal consumers', () => {
   ] as const)(
     'a chain through the batches of three partitions (%s, buffer %i) -> in order in both loops',
     (compression, maxBufferedBytes) =>
-      play({ partitions: 3 }, async (stage) => {
+      play({ partitions: 3 }, async (scene) => {
         const all = lines('v', 300)
-        const { token } = await stage.send(all[0]!)
-        const producer = stage.client.producer({ compression, batchBytes: 15_000 })
+        const { token } = await scene.send(all[0]!)
+        const producer = scene.client.producer({ compression, batchBytes: 15_000 })
         const before = (i: number): string =>
           forged(token, { partition: i % 3, offset: Math.floor(i / 3) + 1 })
         await Promise.all(
@@ -70,8 +70,8 @@ describe('causal consumers', () => {
             }),
           ),
         )
-        const { consumer, problems } = causal(stage, { maxBufferedBytes })
-        const [values, ms] = await stage.timed(take(consumer, 100))
+        const { consumer, problems } = causal(scene, { maxBufferedBytes })
+        const [values, ms] = await scene.timed(take(consumer, 100))
         for await (const batch of consumer.batches()) {
           expect(batch.recordsCount).toBe(batch.records.length)
           expect(consumer.health().bufferedBytes).toBeLessThanOrEqual(maxBufferedBytes)
@@ -83,25 +83,25 @@ describe('causal consumers', () => {
   )
 
   it('a question behind a backlog, and a slow handler -> no time-out', () =>
-    play({ partitions: 2 }, async (stage) => {
+    play({ partitions: 2 }, async (scene) => {
       const backlog = lines('b', 5)
-      for (const value of backlog) await stage.send(value.padEnd(40_000))
-      await stage.send('answer'.padEnd(60_000), 1, (await stage.send('question')).token)
-      const { consumer, problems } = causal(stage, { maxBufferedBytes: 65_536 })
+      for (const value of backlog) await scene.send(value.padEnd(40_000))
+      await scene.send('answer'.padEnd(60_000), 1, (await scene.send('question')).token)
+      const { consumer, problems } = causal(scene, { maxBufferedBytes: 65_536 })
       const values: string[] = []
       for await (const record of consumer) {
         if (values.push(textOf(record)) === 7) break
-        await stage.sleep(1_500)
+        await scene.sleep(1_500)
       }
       expect([values, problems]).toEqual([[...backlog, 'question', 'answer'], []])
     }))
 
   it('a question that never comes -> one wait for all its answers, and a report for each', () =>
-    play({ partitions: 2 }, async (stage) => {
-      const never = forged((await stage.send('a')).token, { offset: 99 })
-      for (const value of ['b', 'c', 'd']) await stage.send(value, 1, never)
-      const { consumer, problems } = causal(stage)
-      const [values, ms] = await stage.timed(take(consumer, 4))
+    play({ partitions: 2 }, async (scene) => {
+      const never = forged((await scene.send('a')).token, { offset: 99 })
+      for (const value of ['b', 'c', 'd']) await scene.send(value, 1, never)
+      const { consumer, problems } = causal(scene)
+      const [values, ms] = await scene.timed(take(consumer, 4))
       expect([values, Math.floor(ms / 1_000), consumer.health().unmetDependencies]).toEqual([
         ['a', 'b', 'c', 'd'],
         1,
@@ -113,12 +113,12 @@ describe('causal consumers', () => {
     }))
 
   it('questions in a partition that stands still -> one wait; once it moves, answers wait again', () =>
-    play({ partitions: 2 }, async (stage) => {
-      const questions = [await stage.send('q1'), await stage.send('q2')]
-      for (const i of [1, 0, 1]) await stage.send('a', 1, questions[i]!.token)
-      const { consumer, problems } = causal(stage)
+    play({ partitions: 2 }, async (scene) => {
+      const questions = [await scene.send('q1'), await scene.send('q2')]
+      for (const i of [1, 0, 1]) await scene.send('a', 1, questions[i]!.token)
+      const { consumer, problems } = causal(scene)
       consumer.pause([0])
-      const [, ms] = await stage.timed(take(consumer, 2))
+      const [, ms] = await scene.timed(take(consumer, 2))
       consumer.resume()
       expect([Math.floor(ms / 1_000), await take(consumer, 3), problems.length]).toEqual([
         1,
@@ -128,17 +128,17 @@ describe('causal consumers', () => {
     }))
 
   it('a partition that never comes -> one wait as well', () =>
-    play({}, async (stage) => {
-      const { token } = await stage.send('a')
-      for (const partition of [5, 5, 6]) await stage.send('b', 0, forged(token, { partition }))
-      const { consumer, problems } = causal(stage)
-      const [, ms] = await stage.timed(take(consumer, 4))
+    play({}, async (scene) => {
+      const { token } = await scene.send('a')
+      for (const partition of [5, 5, 6]) await scene.send('b', 0, forged(token, { partition }))
+      const { consumer, problems } = causal(scene)
+      const [, ms] = await scene.timed(take(consumer, 4))
       expect([Math.floor(ms / 1_000), problems.length]).toEqual([1, 3])
     }))
 
   it('cycles, a lost question and an unreadable header -> delivered and reported without a wait', () =>
-    play({ partitions: 2 }, async (stage) => {
-      const { client, send, lose } = stage
+    play({ partitions: 2 }, async (scene) => {
+      const { client, send, lose } = scene
       const { token } = await lose()
       const later = (await send('in its place')).token
       const first = (await send('answer', 1, token)).token
@@ -148,7 +148,7 @@ describe('causal consumers', () => {
       await client
         .producer()
         .send({ topic, partition: 1, value: 'odd', headers: [{ key: 'vltava-depends-on', value: 'x' }] })
-      const { consumer, problems } = causal(stage, { causalWaitMs: 3_600_000 })
+      const { consumer, problems } = causal(scene, { causalWaitMs: 3_600_000 })
       expect(new Set(await take(consumer, 6)).size).toBe(6)
       expect(problems.map((problem) => /lost|cycle|unreadable/.exec(problem)?.[0])).toEqual([
         'lost',
@@ -159,12 +159,12 @@ describe('causal consumers', () => {
     }))
 
   it('a seek past a waiting record -> the partition goes on', () =>
-    play({ partitions: 2 }, async (stage) => {
-      await stage.send('b', 1, forged((await stage.send('a')).token, { offset: 99 }))
-      await stage.send('c', 1)
-      const { consumer, problems } = causal(stage, { causalWaitMs: 3_600_000 })
+    play({ partitions: 2 }, async (scene) => {
+      await scene.send('b', 1, forged((await scene.send('a')).token, { offset: 99 }))
+      await scene.send('c', 1)
+      const { consumer, problems } = causal(scene, { causalWaitMs: 3_600_000 })
       const taken = take(consumer, 2)
-      await stage.sleep(500)
+      await scene.sleep(500)
       consumer.seek(1, 1)
       expect([await taken, problems]).toEqual([['a', 'c'], []])
     }))

@@ -1,9 +1,9 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { ConsumerFetch } from '../../../src/broker/fetch/consumer-fetch.ts'
-import { play, textOf, topic } from './stage.ts'
+import { play, textOf, topic } from './scene.ts'
 
 it('an idle member -> no more fetches, yet a large record, a seek and a new leader take effect at once', () =>
-  play({}, async ({ client, virtual, send, sleep, leader }) => {
+  play({}, async ({ client, stage, send, sleep, leader }) => {
     const fetches = vi.spyOn(ConsumerFetch.prototype, 'handle')
     onTestFinished(() => fetches.mockRestore())
     const consumer = client.consumer({ group: 'g', topics: [topic], from: 'beginning' })
@@ -17,7 +17,7 @@ it('an idle member -> no more fetches, yet a large record, a seek and a new lead
       () => send('a'.padEnd(900_000)),
       () => Promise.resolve(consumer.seek({ topic, partition: 0 }, 0)),
       () => {
-        virtual.cluster.node(leader).kill()
+        stage.node(leader).kill()
         return send('b')
       },
     ]

@@ -4,8 +4,19 @@ import type { Client } from '../../../src/client/client.ts'
 import type { ConsumerRecord } from '../../../src/client/common/records.ts'
 import type { ReadOptions } from '../../../src/client/session/read-options.ts'
 import { sweepCount } from '../../support/sweeps.ts'
-import { countersOf, filteredReadsOf, follow, history, typed } from './key-stage.ts'
-import { failureOf, play, type Stage, take, textOf, topic } from './stage.ts'
+import {
+  countersOf,
+  failureOf,
+  filteredReadsOf,
+  follow,
+  history,
+  play,
+  type Scene,
+  take,
+  textOf,
+  topic,
+  typed,
+} from './scene.ts'
 
 const KEYS = ['u1', 'u10', 'u2', 'é', '', 'other']
 const SEEDS = Number(process.env['FILTER_SEEDS'] ?? sweepCount(2))
@@ -44,7 +55,7 @@ async function readPages(client: Client, options: Omit<ReadOptions, 'topic'>): P
 const valuesOf = (records: readonly TextRecord[]): string[] => records.map(({ value }) => value)
 
 /** Plain, compressed, committed and aborted batches, in several leader epochs. */
-async function writeAtRandom({ client, leader, followers }: Stage, random: Random): Promise<void> {
+async function writeAtRandom({ client, leader, followers }: Scene, random: Random): Promise<void> {
   const producers = (['none', 'gzip', 'lz4'] as const).map((compression) => client.producer({ compression }))
   for (let step = 0; step < 40; step++) {
     const records = Array.from({ length: 1 + random.below(8) }, (_, i) => ({
@@ -81,8 +92,8 @@ describe.each([
   it.each(Array.from({ length: SEEDS }, (_, i) => i + 1))(
     'seed %i -> filtered reads equal a plain scan',
     (seed) =>
-      play({ seed, configs, settings: SETTINGS }, async (stage) => {
-        const { client, leader, followers, sleep } = stage
+      play({ seed, configs, settings: SETTINGS }, async (scene) => {
+        const { client, leader, followers, sleep } = scene
         const random = seededRandom(seed)
         const queries = Array.from({ length: 6 }, () => ({
           keys: Array.from({ length: 1 + random.below(3) }, () => pick(random, KEYS)),
@@ -93,7 +104,7 @@ describe.each([
           },
         }))
         const live = queries.map((query) => follow(client, query))
-        await writeAtRandom(stage, random)
+        await writeAtRandom(scene, random)
         await sleep(4_000)
         for (const [i, { keys, consumer }] of queries.entries()) {
           const all = await readPages(client, { ...consumer, maxBytes: 1_000_000 })
@@ -114,8 +125,8 @@ describe.each([
 
 describe('reads filtered by key', () => {
   it('a key index -> one partition is read, and only the batches of the key are opened', () =>
-    play({ partitions: 3, configs: INDEXED }, async (stage) => {
-      const { client } = stage
+    play({ partitions: 3, configs: INDEXED }, async (scene) => {
+      const { client } = scene
       const orders = typed(client)
       const receipts = await orders.sendAll(
         Array.from({ length: 20 }, (_, i) => ({ key: `k${i}`, value: 'a' })),
@@ -127,7 +138,7 @@ describe('reads filtered by key', () => {
       expect([...(await client.consumer({ topic, keys }).positions()).keys()]).toEqual([0])
       expect(await history(client, { keys })).toEqual(['a', 'b'])
       expect((await client.read({ topic, keys })).records).toHaveLength(2)
-      expect(countersOf(stage).filterScannedBytes).toBeLessThan(10_000)
+      expect(countersOf(scene).filterScannedBytes).toBeLessThan(10_000)
     }))
 
   it('a scan without a match -> bounded for each request, and charged to the quota', () =>
@@ -147,8 +158,8 @@ describe('reads filtered by key', () => {
         configs: { 'min.insync.replicas': '1', 'unclean.leader.election.enable': 'true' },
         settings: { 'replica.lag.time.max.ms': 2_000 },
       },
-      async (stage) => {
-        const { client, virtual, leader, followers, observer, starve, sleep } = stage
+      async (scene) => {
+        const { client, stage, leader, followers, observer, starve, sleep } = scene
         const orders = typed(client)
         await orders.send('a', { key: 'ada' })
         const strict = follow(client, { keys: ['ada'], consumer: { maxWaitMs: 200 } })
@@ -159,7 +170,7 @@ describe('reads filtered by key', () => {
         starve(...followers, observer)
         await orders.send('lost', { key: 'other' })
         await sleep(500)
-        virtual.cluster.node(leader).kill()
+        stage.node(leader).kill()
         expect(await client.producer().send({ topic, key: 'ada', value: 'b' })).toMatchObject({ offset: 1 })
         expect(await strict.end).toMatch(/^LOG_TRUNCATED/)
         await sleep(2_000)
@@ -168,14 +179,14 @@ describe('reads filtered by key', () => {
     ))
 
   it('the leader dies, or a partition is resumed, during long polls -> no partition waits for the poll of another', () =>
-    play({ partitions: 8 }, async ({ client, virtual, leader, sleep, timed }) => {
+    play({ partitions: 8 }, async ({ client, stage, leader, sleep, timed }) => {
       const orders = typed(client)
       const reader = follow(client, { keys: ['ada'] })
       const consumer = client.consumer({ topic, keys: ['ada'], from: 'beginning' })
       consumer.pause([0])
       const first = take(consumer, 1)
       await sleep(7_000)
-      virtual.cluster.node(leader).kill()
+      stage.node(leader).kill()
       await orders.send('a', { key: 'ada', partition: 0 })
       await sleep(1_000)
       expect(reader.values).toEqual(['a'])
@@ -184,15 +195,15 @@ describe('reads filtered by key', () => {
     }))
 
   it('a follower loses its leader -> its reader moves on; the readers leave -> all memory is released', () =>
-    play({ settings: { 'replica.lag.time.max.ms': 2_000 } }, async (stage) => {
-      const { client, followers, starve, sleep } = stage
+    play({ settings: { 'replica.lag.time.max.ms': 2_000 } }, async (scene) => {
+      const { client, followers, starve, sleep } = scene
       const reader = follow(client, { keys: ['ada'], consumer: { readFrom: followers[0] } })
       await sleep(7_000)
       starve(followers[0])
       await typed(client).send('a', { key: 'ada' })
       await sleep(1_000)
       expect(reader.values).toEqual(['a'])
-      const { watchedKeys } = filteredReadsOf(stage)
+      const { watchedKeys } = filteredReadsOf(scene)
       expect(watchedKeys.count).toBe(1)
       await reader.close()
       await sleep(21_000)

@@ -1,7 +1,16 @@
 import { describe, expect, it } from 'vitest'
 import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
-import { countersOf, filteredReadsOf, follow, history, typed } from './key-stage.ts'
-import { failureOf, play, topic, valuesOf } from './stage.ts'
+import {
+  countersOf,
+  failureOf,
+  filteredReadsOf,
+  follow,
+  history,
+  play,
+  topic,
+  typed,
+  valuesOf,
+} from './scene.ts'
 
 describe('reads filtered by key', () => {
   it('a key in several partitions, one of them added later -> its whole history, then new records at once', () =>
@@ -25,27 +34,27 @@ describe('reads filtered by key', () => {
     }))
 
   it('KEY-18: 50 idle readers and a busy partition -> each batch is opened once, and only a match wakes a reader', () =>
-    play({}, async (stage) => {
-      const { client, sleep } = stage
+    play({}, async (scene) => {
+      const { client, sleep } = scene
       const orders = typed(client)
       await orders.send('first', { key: 'other' })
       const readers = Array.from({ length: 50 }, (_, i) => follow(client, { keys: [`u${i}`] }))
       await sleep(700)
-      const before = countersOf(stage)
+      const before = countersOf(scene)
       for (let i = 0; i < 20; i++) await orders.send('noise', { key: 'other' })
       await orders.sendAll(['u1', 'other', 'u2'].map((key) => ({ key, value: key })))
       await sleep(20)
       expect(readers.flatMap(({ values }) => values)).toEqual(['u1', 'u2'])
-      expect(countersOf(stage).filteredFetchRequests - before.filteredFetchRequests).toBe(2)
+      expect(countersOf(scene).filteredFetchRequests - before.filteredFetchRequests).toBe(2)
       await sleep(2_000)
-      const after = countersOf(stage)
+      const after = countersOf(scene)
       expect(after.filteredFetchRequests - before.filteredFetchRequests).toBeGreaterThanOrEqual(50)
       expect(after).toMatchObject({
         filterWakeups: 2,
         filterScannedBytes: before.filterScannedBytes,
         filterWatchedBytes: after.bytesIn - before.bytesIn,
       })
-      expect(filteredReadsOf(stage).watchedKeys.count).toBe(50)
+      expect(filteredReadsOf(scene).watchedKeys.count).toBe(50)
     }))
 
   it('KEY-19: traffic on other keys only, deleted even during a long poll -> the position advances', () =>

@@ -2,9 +2,9 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { PointRead } from '../../../src/broker/fetch/point-read.ts'
 import type { ReadOptions } from '../../../src/client/session/read-options.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
+import { lines } from '../../support/stage.ts'
 import { WITHOUT_JOURNAL } from '../text-topic.ts'
-import { lines } from '../virtual-topic.ts'
-import { failureOf, forged, play, topic, valuesOf } from './stage.ts'
+import { failureOf, forged, play, topic, valuesOf } from './scene.ts'
 
 describe('receipts', () => {
   it('name the replicas that hold the record, and keep their five own fields', () =>
@@ -45,10 +45,10 @@ describe('client.read', () => {
     }))
 
   it('REP-32: the leader dies while it delays a high watermark -> its successor serves the last acknowledged record', () =>
-    play({}, async ({ virtual, client, send, leader }) => {
+    play({}, async ({ stage, client, send, leader }) => {
       await send('a')
       await send('b')
-      virtual.cluster.node(leader).kill()
+      stage.node(leader).kill()
       expect(valuesOf(await client.read({ topic, readFrom: 'leader', from: { last: 1 } }))).toEqual(['b'])
     }))
 
@@ -111,19 +111,19 @@ describe('client.read', () => {
     }))
 
   it('a replica that is up to date -> one round trip, with a token as without', () =>
-    play({}, async ({ client, virtual, send, sleep, timed, observer }) => {
+    play({}, async ({ client, stage, send, sleep, timed, observer }) => {
       const after = (await send('a')).token
       await client.read({ topic, readFrom: observer })
-      for (const { name } of virtual.cluster.nodes)
-        virtual.network.setLink('client-1', name, { latency: { minMs: 100, meanMs: 100 } })
+      for (const { name } of stage.nodes)
+        stage.network.setLink('client-1', name, { latency: { minMs: 100, meanMs: 100 } })
       await sleep(100)
       const [result, ms] = await timed(client.session(after).read({ topic, readFrom: observer }))
       expect([valuesOf(result), Math.round(ms / 100)]).toEqual([['a'], 1])
     }))
 
   it('a replica that is behind -> old without a token; with one it waits, fails or leaves it to the leader', () =>
-    play({}, async ({ client, virtual, send, starve, sleep, leader, observer }) => {
-      const near = virtual.cluster.client({ options: { rack: `rack-${observer}` } }).client
+    play({}, async ({ client, stage, send, starve, sleep, leader, observer }) => {
+      const near = stage.newClient({ options: { rack: `rack-${observer}` } })
       const first = await near.read({ topic, after: (await send('a')).token, readFrom: 'nearest' })
       expect(first.brokerId).toBe(observer)
       expect((await client.read({ topic, readFrom: 'nearest' })).brokerId).toBe(leader)
@@ -142,35 +142,35 @@ describe('client.read', () => {
       })
       const waiting = client.read({ topic, after, readFrom: observer })
       await sleep(1_200)
-      virtual.network.heal()
+      stage.network.heal()
       expect(await waiting).toMatchObject({ brokerId: observer, nextOffset: 3 })
     }))
 
   it('replicas that do not answer -> the leader does; the read of a named one fails', () =>
-    play({}, async ({ client, virtual, send, leader, followers, observer }) => {
+    play({}, async ({ client, stage, send, leader, followers, observer }) => {
       const after = (await send('a')).token
       await client.read({ topic, after: '' })
-      for (const id of [...followers, observer]) virtual.network.blockOneWay(`node-${id}`, 'client-1')
+      for (const id of [...followers, observer]) stage.network.blockOneWay(`node-${id}`, 'client-1')
       expect((await client.read({ topic, after, readFrom: 'any', timeoutMs: 1_000 })).brokerId).toBe(leader)
       expect(await failureOf(client.read({ topic, readFrom: observer }))).toMatch(
         /^(CONNECTION_FAILED|REQUEST_TIMED_OUT) .* on broker/,
       )
-      virtual.network.heal()
+      stage.network.heal()
     }))
 
   it('a record that an eligible replica may still bring back -> not called lost, and it comes back', () =>
     play(
       { configs: { 'min.insync.replicas': '3' } },
-      async ({ client, virtual, lose, sleep, leader, followers }) => {
+      async ({ client, stage, lose, sleep, leader, followers }) => {
         const after = (await lose()).token
         expect(await failureOf(client.read({ topic, after, timeoutMs: 3_000 }))).toMatch(
           /^REPLICA_BEHIND .*min.insync.replicas is 3/,
         )
-        for (const id of followers) virtual.cluster.node(id).kill()
+        for (const id of followers) stage.node(id).kill()
         await sleep(1_000)
-        virtual.network.heal()
+        stage.network.heal()
         for (const id of [leader, ...followers]) {
-          virtual.cluster.node(id).start()
+          stage.node(id).start()
           await sleep(2_000)
         }
         expect(valuesOf(await client.read({ topic, after }))).toEqual(['lost'])
@@ -186,14 +186,14 @@ describe('client.read', () => {
     }))
 
   it('a thousand reads that wait -> the producer of the same client goes on', () =>
-    play({}, async ({ client, virtual, starve, sleep, timed, followers }) => {
+    play({}, async ({ client, stage, starve, sleep, timed, followers }) => {
       starve(followers[0])
       const producer = client.producer({ acks: 1 })
       const after = (await producer.send({ topic, value: 'a' })).token
       const reads = Promise.all(Array.from({ length: 1_100 }, () => client.read({ topic, after })))
       await sleep(10)
       expect((await timed(producer.send({ topic, value: 'b' })))[1]).toBeLessThan(100)
-      virtual.network.heal()
+      stage.network.heal()
       await reads
     }))
 
@@ -210,9 +210,9 @@ describe('client.read', () => {
   it('a damaged length among the last records -> the page still ends with the newest one', () =>
     play(
       { settings: { ...WITHOUT_JOURNAL, 'log.tail.cache.bytes': 0 } },
-      async ({ client, virtual, send, followers: [readFrom] }) => {
+      async ({ client, stage, send, followers: [readFrom] }) => {
         for (const value of ['a', 'b']) await send(value)
-        const node = virtual.cluster.node(readFrom)
+        const node = stage.node(readFrom)
         const [topicId] = node.disk.fileSystem.peekNames('/data/topics')
         const path = `/data/topics/${topicId}/0/${'0'.repeat(20)}.log`
         const lengthPosition = node.disk.fileSystem.peek(path)!.length + 9
@@ -272,12 +272,12 @@ describe('client.read', () => {
   })
 
   it('more reads at once than a connection has requests or buffer for -> all are answered', () =>
-    play({}, async ({ client, virtual, send }) => {
+    play({}, async ({ client, stage, send }) => {
       await send('large'.padEnd(900_000))
       const read = async (offset: number): Promise<number> =>
         (await client.read({ topic, from: offset })).nextOffset
       const ends = await Promise.all(Array.from({ length: 1_500 }, (_, i) => read(i < 90 ? 0 : 1)))
       expect(new Set(ends)).toEqual(new Set([1]))
-      expect(virtual.events).not.toContain('connection-output-overflow')
+      expect(stage.events).not.toContain('connection-output-overflow')
     }))
 })

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { failureOf, play, topic, valuesOf } from './stage.ts'
+import { failureOf, play, topic, valuesOf } from './scene.ts'
 
 describe('client.read', () => {
   it('a lost record -> TOKEN_TRUNCATED on every replica, before and after another takes its offset', () =>

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import { ISOLATION_LEVELS } from '../../../src/model/transactions/transaction.ts'
 import { offsetsOf, producerIdFor, randomScript } from '../../broker/scripted-log.ts'
-import { failureOf, take, topic, valuesOf } from './stage.ts'
+import { failureOf, take, topic, valuesOf } from './scene.ts'
 import { FROM_FILES, playScript, readToEnd } from './transaction-script.ts'
 
 describe.each([
@@ -190,11 +190,11 @@ describe('an open transaction', () => {
 })
 
 it('lag: at each offset -> counts no markers and aborted records, and names the transaction once nothing else is left', () =>
-  playScript('A2 A+ B2 B- A A+', FROM_FILES, async ({ client, log, virtual }) => {
+  playScript('A2 A+ B2 B- A A+', FROM_FILES, async ({ client, log, stage }) => {
     const { id: topicId } = await client.admin.describeTopic(topic)
     const measure = () => {
       const positions = Array.from({ length: 9 }, (_, offset) => ({ topicId, partition: 0, offset }))
-      return virtual.cluster
+      return stage.cluster
         .node(1)
         .server!.broker!.lagMeter.measure({ relay: true, positions, skipsAges: false })
     }

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { failureOf, play, take, topic, valuesOf } from './stage.ts'
+import { failureOf, play, take, topic, valuesOf } from './scene.ts'
 
 describe('sessions', () => {
   it('a write, a read, a consumed record or an observed token -> no older replica answers, in any process', () =>
-    play({}, async ({ client, virtual, starve, observer }) => {
+    play({}, async ({ client, stage, starve, observer }) => {
       starve(observer)
       const [writer, reader, listener, told] = [
         client.session(),
@@ -15,7 +15,7 @@ describe('sessions', () => {
       told.observe((await writer.send({ topic, value: 'a' })).token)
       await reader.read({ topic })
       await take(listener.consumer({ topic, from: 'beginning' }), 1)
-      const other = virtual.cluster.client().client
+      const other = stage.newClient()
       const stale = { topic, readFrom: observer, maxWaitMs: 10 }
       for (const session of [writer, reader, listener, told])
         expect(await failureOf(other.session(session.token()).read(stale))).toMatch(/^REPLICA_BEHIND/)
@@ -34,10 +34,10 @@ describe('sessions', () => {
     }))
 
   it('a topic that was created again -> old tokens are refused once; new ones work where the old topic is cached', () =>
-    play({}, async ({ client, virtual }) => {
+    play({}, async ({ client, stage }) => {
       const session = client.session()
       const old = (await session.send({ topic, value: 'old' })).token
-      const [reader, listener] = [virtual.cluster.client().client, virtual.cluster.client().client]
+      const [reader, listener] = [stage.newClient(), stage.newClient()]
       for (const cached of [reader, listener]) await cached.read({ topic })
       await client.admin.deleteTopic(topic)
       await client.admin.createTopic({ name: topic, partitions: 1 })
@@ -52,9 +52,9 @@ describe('sessions', () => {
     }))
 
   it('another client creates the topic again -> the first consumer of a client that wrote to the old one reads it', () =>
-    play({}, async ({ client, virtual, sleep }) => {
+    play({}, async ({ client, stage, sleep }) => {
       await client.session().send({ topic, value: 'old' })
-      const other = virtual.cluster.client().client
+      const other = stage.newClient()
       await other.admin.deleteTopic(topic)
       await other.admin.createTopic({ name: topic, partitions: 1 })
       await other.session().send({ topic, value: 'new' })
@@ -86,13 +86,13 @@ describe('consumers with a token', () => {
     }))
 
   it('a record that is not committed yet -> the last record is that one', () =>
-    play({}, async ({ client, virtual, send, starve, sleep, followers }) => {
+    play({}, async ({ client, stage, send, starve, sleep, followers }) => {
       await send('a')
       starve(followers[0])
       const after = (await client.producer({ acks: 1 }).send({ topic, value: 'b' })).token
       const taken = take(client.consumer({ topic, from: { last: 1 }, after }), 1)
       await sleep(800)
-      virtual.network.heal()
+      stage.network.heal()
       expect(await taken).toEqual(['b'])
     }))
 

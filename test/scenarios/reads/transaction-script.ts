@@ -2,23 +2,23 @@
 import { expect } from 'vitest'
 import type { ConsumerBatch } from '../../../src/client/consumer/consumer-batch.ts'
 import { offsetsOf, ScriptedLog } from '../../broker/scripted-log.ts'
-import { play, type Stage, type StageOptions, topic, valuesOf } from './stage.ts'
+import { play, type Scene, type SceneOptions, topic, valuesOf } from './scene.ts'
 
 export function playScript(
   script: string,
-  options: StageOptions & { readonly valueBytes?: number },
-  scene: (stage: Stage & { readonly log: ScriptedLog }) => Promise<void>,
+  options: SceneOptions & { readonly valueBytes?: number },
+  body: (scene: Scene & { readonly log: ScriptedLog }) => Promise<void>,
 ): Promise<void> {
   const settings = { 'offsets.topic.num.partitions': 1, ...options.settings }
-  return play({ ...options, settings }, async (stage) => {
+  return play({ ...options, settings }, async (scene) => {
     const log = ScriptedLog.of(
-      stage.virtual.cluster.nodes.map(({ server }) => server!),
+      scene.stage.nodes.map(({ server }) => server!),
       topic,
       options.valueBytes,
     )
     await log.write(script)
-    await stage.sleep(100)
-    await scene({ ...stage, log })
+    await scene.sleep(100)
+    await body({ ...scene, log })
   })
 }
 

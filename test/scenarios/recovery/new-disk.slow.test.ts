@@ -1,6 +1,6 @@
 // Variations of the tests in the quick file.
 import { describe, it } from 'vitest'
-import { checkProbe } from './new-disk-stage.ts'
+import { checkProbe } from './new-disk.ts'
 
 describe('/readyz/in-sync after a restart, while the only eligible replica is down', () => {
   it.each([

@@ -1,5 +1,5 @@
 import { describe, it } from 'vitest'
-import { checkProbe } from './new-disk-stage.ts'
+import { checkProbe } from './new-disk.ts'
 
 describe('/readyz/in-sync after a restart, while the only eligible replica is down', () => {
   it.each([

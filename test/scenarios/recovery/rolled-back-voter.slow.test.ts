@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { conflicts, createTopics } from './rolled-back-voter-stage.ts'
-import { Stage } from './stage.ts'
+import type { Stage } from '../../support/stage.ts'
+import { imageOn, joinNode, recoverNode, replaceDisks, startRecoverable } from './operator.ts'
+import { conflicts, createTopics } from './rolled-back-voter.ts'
 
 const FREQUENT_SNAPSHOTS = { 'metadata.log.max.record.bytes.between.snapshots': 1_024 }
 
@@ -15,7 +16,7 @@ async function rollBackBesideLaggard(stage: Stage, lags: 'leader' | 'follower') 
   const [lagging, old] = lags === 'leader' ? [leader, follower] : [follower, leader]
   const rollBack = stage.node(old).disk.snapshot()
   stage.kill(lagging)
-  await stage.virtual.pass(3_000)
+  await stage.pass(3_000)
   await createTopics(stage, 'kept')
   stage.kill(old, intact)
   rollBack()
@@ -24,27 +25,27 @@ async function rollBackBesideLaggard(stage: Stage, lags: 'leader' | 'follower') 
 
 describe('a voter on a rolled-back disk', () => {
   it.each([{}, FREQUENT_SNAPSHOTS])('under the same leader, with %j -> it catches up', async (settings) => {
-    const stage = await Stage.start({ settings })
+    const stage = await startRecoverable({ settings })
     const [, old] = leaderAndFollowers(stage)
     const rollBack = stage.node(old).disk.snapshot()
     await createTopics(stage, 'kept', 15)
     stage.kill(old)
     rollBack()
-    await stage.startNodes(old)
-    await stage.virtual.until(() => stage.imageOn(old).topicIds.has('kept-14'))
-    expect([await conflicts(stage), stage.virtual.failures]).toEqual([[], []])
+    await stage.start(old)
+    await stage.until(() => imageOn(stage, old).topicIds.has('kept-14'))
+    expect([await conflicts(stage), stage.failures]).toEqual([[], []])
   })
 
   it.each([-5_000, 0, 300])(
     'the only complete log starts %i ms after the others -> it leads',
     async (delayMs) => {
-      const stage = await Stage.start()
+      const stage = await startRecoverable()
       const { lagging, old, intact } = await rollBackBesideLaggard(stage, 'follower')
       for (const id of delayMs < 0 ? [intact] : [lagging, old]) stage.node(id).start()
-      await stage.virtual.pass(Math.abs(delayMs))
-      await stage.startNodes(lagging, old, intact)
-      await stage.virtual.until(() => [1, 2, 3].every((id) => stage.imageOn(id).topicIds.has('kept-0')))
-      expect([await conflicts(stage), stage.virtual.failures]).toEqual([[], []])
+      await stage.pass(Math.abs(delayMs))
+      await stage.start(lagging, old, intact)
+      await stage.until(() => [1, 2, 3].every((id) => imageOn(stage, id).topicIds.has('kept-0')))
+      expect([await conflicts(stage), stage.failures]).toEqual([[], []])
     },
   )
 
@@ -55,65 +56,64 @@ describe('a voter on a rolled-back disk', () => {
   ] as const)(
     'elects with a lagging $lags, $settings -> the third keeps its log until $remedy',
     async ({ lags, settings, remedy }) => {
-      const stage = await Stage.start({ settings })
+      const stage = await startRecoverable({ settings })
       const { lagging, old, intact } = await rollBackBesideLaggard(stage, lags)
-      await stage.startNodes(lagging, old)
+      await stage.start(lagging, old)
       await createTopics(stage, 'other', 15)
       for (let restarts = 0; restarts < 2; restarts++) {
         stage.kill(lagging, old)
         for (const id of [1, 2, 3]) stage.node(id).start()
-        await stage.virtual.pass(6_000)
-        expect([...stage.imageOn(intact).topicIds.keys()]).toEqual(['kept-0'])
+        await stage.pass(6_000)
+        expect([...imageOn(stage, intact).topicIds.keys()]).toEqual(['kept-0'])
         expect(stage.node(intact).server!.broker!.brokerEpoch).toBeNull()
         expect(await conflicts(stage)).toEqual([
           expect.stringMatching(`^Node ${intact} .*vltava cluster recover`),
         ])
         stage.kill(intact)
       }
-      if (remedy === 'replace') await stage.replace(intact)
+      if (remedy === 'replace') await replaceDisks(stage, intact)
       else {
         stage.kill(lagging, old)
-        const { recoveryId } = await stage.recover(intact)
-        for (const id of [lagging, old]) await stage.join(id, recoveryId)
-        await stage.startNodes(1, 2, 3)
+        const { recoveryId } = await recoverNode(stage, intact)
+        for (const id of [lagging, old]) await joinNode(stage, id, recoveryId)
+        await stage.start(1, 2, 3)
       }
-      await stage.virtual.until(() =>
+      await stage.until(() =>
         [1, 2, 3].every((id) => stage.node(id).server!.controller!.ownVote.state === 'voter'),
       )
-      expect(stage.imageOn(old).topicIds.has('kept-0')).toBe(remedy === 'recover')
-      expect([await conflicts(stage), stage.virtual.failures]).toEqual([[], []])
+      expect(imageOn(stage, old).topicIds.has('kept-0')).toBe(remedy === 'recover')
+      expect([await conflicts(stage), stage.failures]).toEqual([[], []])
     },
   )
 
   it('one voter of each history runs -> neither leads, and they say why', async () => {
-    const stage = await Stage.start()
+    const stage = await startRecoverable()
     const { lagging, old, intact } = await rollBackBesideLaggard(stage, 'leader')
-    await stage.startNodes(lagging, old)
+    await stage.start(lagging, old)
     stage.kill(lagging)
-    await stage.virtual.pass(3_000)
+    await stage.pass(3_000)
     stage.node(intact).start()
-    await stage.virtual.pass(6_000)
+    await stage.pass(6_000)
     expect([old, intact].map((id) => stage.node(id).server!.controller!.controllerId)).toEqual([null, null])
     expect(await conflicts(stage)).toEqual([expect.stringContaining('have each committed')])
   })
 
   it('the sole controller forgets only elections -> a running broker gets the records at their offsets', async () => {
-    const stage = await Stage.start({ voters: 1, nodes: 2, hasDedicatedControllers: true })
-    const { virtual } = stage
+    const stage = await startRecoverable({ voters: 1, nodes: 2, hasDedicatedControllers: true })
     const broker = stage.node(2).server!.broker!
-    await virtual.pass(3_000)
+    await stage.pass(3_000)
     const { metadataOffset } = broker.image
     const rollBack = stage.node(1).disk.snapshot()
     for (const elections of [1, 2]) {
       stage.kill(1)
-      await stage.startNodes(1)
-      await virtual.until(() => broker.image.metadataOffset === metadataOffset + elections)
+      await stage.start(1)
+      await stage.until(() => broker.image.metadataOffset === metadataOffset + elections)
     }
     stage.kill(1)
     rollBack()
-    await stage.startNodes(1)
+    await stage.start(1)
     await createTopics(stage, 'kept', 2)
     expect([...broker.image.topicIds.keys()]).toEqual(['kept-0', 'kept-1'])
-    expect([await conflicts(stage), virtual.failures]).toEqual([[], []])
+    expect([await conflicts(stage), stage.failures]).toEqual([[], []])
   })
 })

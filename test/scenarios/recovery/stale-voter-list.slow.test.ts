@@ -1,30 +1,29 @@
 import { expect, it } from 'vitest'
-import { Stage } from './stage.ts'
+import { imageOn, startRecoverable } from './operator.ts'
 
 it('a voter lists only itself -> health objects, and its empty disk founds no cluster', async () => {
-  const stage = await Stage.start()
-  const { virtual } = stage
+  const stage = await startRecoverable()
   const node = stage.node(1)
-  const { clusterId } = stage.imageOn(2)
+  const { clusterId } = imageOn(stage, 2)
   stage.kill(1)
   node.settings = { 'controller.quorum.voters': `1@${node.name}:1` }
   node.start()
-  await virtual.until(() => node.server?.controller?.ownVote.state === 'voter')
-  await virtual.untilAllReady()
-  const health = await virtual.done(stage.client().admin.cluster.health({ strict: true }))
+  await stage.until(() => node.server?.controller?.ownVote.state === 'voter')
+  await stage.untilAllReady()
+  const health = await stage.done(stage.newClient().admin.cluster.health({ strict: true }))
   expect(health.problems.map(({ code }) => code)).toEqual(['voter-list-stale'])
 
   stage.kill(1)
   node.wipeDisk()
-  await virtual.pass(10_000)
+  await stage.pass(10_000)
   node.start()
-  await virtual.pass(10_000)
+  await stage.pass(10_000)
   expect([node.isReady, node.server!.directory.clusterId]).toEqual([false, null])
-  expect(virtual.events).toContain('cluster-exists')
+  expect(stage.events).toContain('cluster-exists')
 
   stage.kill(1)
   node.settings = {}
-  await stage.startNodes(1)
-  await virtual.until(() => node.server!.controller!.ownVote.state === 'voter')
-  expect([stage.imageOn(1).clusterId, virtual.failures]).toEqual([clusterId, []])
+  await stage.start(1)
+  await stage.until(() => node.server!.controller!.ownVote.state === 'voter')
+  expect([imageOn(stage, 1).clusterId, stage.failures]).toEqual([clusterId, []])
 })

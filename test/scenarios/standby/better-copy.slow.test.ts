@@ -4,6 +4,7 @@ import { acceptLoss } from '../../../src/cli/partition.ts'
 import { electUncleanly } from '../../../src/cli/topics/unclean-election.ts'
 import { json, text } from '../../../src/client/browser.ts'
 import { capture } from '../../cli/capture.ts'
+import { imageOn, replaceDisks } from '../recovery/operator.ts'
 import { Regions } from './regions.ts'
 
 const STANDBY = 6
@@ -12,7 +13,7 @@ const ELECTION = { topic: 't', partitions: null, replica: null, yes: true, json:
 /** Five voters, so that the quorum stands without both replicas. The complete one is down, and the other has only the first record. */
 async function loseCompleteReplica() {
   const regions = await Regions.start({ ordinary: 5 })
-  const { client, stage, virtual } = regions
+  const { client, stage } = regions
   const configs = { 'min.insync.replicas': '1' }
   await regions.done(client.admin.createTopic({ name: 't', replicationFactor: 2, configs }))
   const topic = client.topic('t', { key: text(), value: json() })
@@ -25,7 +26,7 @@ async function loseCompleteReplica() {
   for (const value of ['b', 'c']) await regions.done(topic.send(value))
   await regions.untilPoint()
   stage.kill(complete)
-  await virtual.until(() => regions.leaderOf('t') === null)
+  await stage.until(() => regions.leaderOf('t') === null)
   const elect = (options = {}) =>
     regions.done(capture((terminal) => electUncleanly(client.admin, { ...ELECTION, ...options }, terminal)))
   return { regions, stale, elect }
@@ -36,8 +37,8 @@ describe('an unclean election beside a standby', () => {
     'it has more (a stale replica runs: %s) -> refused, and the named remedy keeps every record',
     async (isRunning) => {
       const { regions, stale, elect } = await loseCompleteReplica()
-      if (isRunning) await regions.stage.startNodes(stale)
-      await regions.virtual.pass(3_000)
+      if (isRunning) await regions.stage.start(stale)
+      await regions.stage.pass(3_000)
       const refused = await elect()
       expect(refused.text).toMatch(/t\/0 +6 +\d+ +3 +no election \(a standby\)/)
       expect(refused.text).toContain(
@@ -57,8 +58,8 @@ describe('an unclean election beside a standby', () => {
 
   it('the operator names the replica -> the preview names what the standby loses; without a preview, it is refused', async () => {
     const { regions, stale, elect } = await loseCompleteReplica()
-    await regions.stage.startNodes(stale)
-    await regions.virtual.pass(3_000)
+    await regions.stage.start(stale)
+    await regions.stage.pass(3_000)
     const election = { kind: 'unclean', replica: stale } as const
     const [unplanned] = await regions.done(regions.client.admin.electLeaders({ topic: 't', election }))
     expect(unplanned!.error?.message).toContain('lacks the last 2 records of broker 6')
@@ -73,11 +74,11 @@ describe('an unclean election beside a standby', () => {
     const { regions, stale, elect } = await loseCompleteReplica()
     const { admin } = regions.client
     await regions.stop(STANDBY)
-    await regions.stage.startNodes(stale)
-    await regions.virtual.pass(3_000)
+    await regions.stage.start(stale)
+    await regions.stage.pass(3_000)
     const plans = await regions.done(admin.planUncleanElections({ topic: 't' }))
-    await regions.stage.startNodes(STANDBY)
-    await regions.virtual.pass(3_000)
+    await regions.stage.start(STANDBY)
+    await regions.stage.pass(3_000)
     const [result] = await regions.done(admin.electUncleanLeaders(plans))
     expect(result!.error?.message).toContain('standby 6 has reported 2 records')
 
@@ -97,8 +98,8 @@ describe('a partition with one replica', () => {
     await regions.untilPoint()
     const leader = regions.leaderOf('t')
     await regions.stop(leader)
-    await regions.stage.replace(leader)
-    await regions.virtual.pass(20_000)
+    await replaceDisks(regions.stage, leader)
+    await regions.stage.pass(20_000)
     const elect = () => regions.done(capture((terminal) => electUncleanly(admin, ELECTION, terminal)))
     expect((await elect()).text).toContain(`standby 4 has 1 record that broker ${leader}`)
 
@@ -115,11 +116,11 @@ describe('a corrupt log without another replica', () => {
     const topic = await regions.topic('t')
     for (const value of ['a', 'b']) await regions.done(topic.send(value))
     await regions.untilPoint()
-    const topicId = regions.stage.imageOn(1).topicIds.get('t')!
+    const topicId = imageOn(regions.stage, 1).topicIds.get('t')!
     await regions.stop(2)
     await regions.stop(1)
     regions.corrupt(1, topicId)
-    await regions.stage.startNodes(1)
+    await regions.stage.start(1)
     await regions.done(
       regions.client.read({ topic: 't', from: 'beginning', timeoutMs: 2_000 }).catch(() => {}),
     )
@@ -135,8 +136,8 @@ describe('a corrupt log without another replica', () => {
       'start the standbys that are down',
     )
 
-    await regions.stage.startNodes(2)
-    await regions.virtual.until(() => regions.logOn(1, 't')!.health.corruptRanges.length === 0, 120_000)
+    await regions.stage.start(2)
+    await regions.stage.until(() => regions.logOn(1, 't')!.health.corruptRanges.length === 0, 120_000)
     expect(await regions.values('t')).toEqual(['a', 'b'])
   })
 })

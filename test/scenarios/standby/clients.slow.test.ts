@@ -3,17 +3,18 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type Client, json, type ReadFrom, text } from '../../../src/client/browser.ts'
 import { Connection } from '../../../src/io/net/connection.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
+import { imageOn } from '../recovery/operator.ts'
 import { Regions } from './regions.ts'
 
 const FORMAT = { key: text(), value: json() }
 
 function clientIn(regions: Regions, rack: 'near' | 'far', bootstrapNodes = regions.ordinaryIds) {
-  const { virtual, stage } = regions
-  const { client, name } = virtual.cluster.client({ bootstrapNodes, options: { rack } })
+  const { stage } = regions
+  const { client, name } = stage.cluster.client({ bootstrapNodes, options: { rack } })
   const setBlocked = (blocked: boolean, ...ids: readonly number[]): void => {
     for (const id of ids) {
-      virtual.network.setLink(name, stage.node(id).name, { blocked })
-      virtual.network.setLink(stage.node(id).name, name, { blocked })
+      stage.network.setLink(name, stage.node(id).name, { blocked })
+      stage.network.setLink(stage.node(id).name, name, { blocked })
     }
   }
   return { client, setBlocked }
@@ -21,9 +22,9 @@ function clientIn(regions: Regions, rack: 'near' | 'far', bootstrapNodes = regio
 
 /** In virtual time. */
 async function durationMs(regions: Regions, work: () => Promise<unknown>): Promise<number> {
-  const startMs = regions.virtual.kernel.nowMs
+  const startMs = regions.stage.nowMs
   await regions.done(work(), 120_000)
-  return regions.virtual.kernel.nowMs - startMs
+  return regions.stage.nowMs - startMs
 }
 
 async function readWith(regions: Regions, client: Client, options: { readFrom: ReadFrom; after?: string }) {
@@ -88,14 +89,14 @@ describe('reads in the region of a standby', () => {
     })()
     const table = await regions.done(topic.table(consumer))
     // The new topic had not reached the standby. The fallback to the leader ends with the first record after 6 s.
-    await regions.virtual.pass(8_000)
+    await regions.stage.pass(8_000)
     await regions.done(table.set('k', 'second'))
     expect(table.get('k')).toBe('second')
-    await regions.virtual.pass(2_000)
+    await regions.stage.pass(2_000)
 
     setBlocked(true, ...regions.ordinaryIds)
     await regions.done(writer.send('third', { key: 'k' }))
-    await regions.virtual.until(() => seen.length === 6 && table.get('k') === 'third', 1_000)
+    await regions.stage.until(() => seen.length === 6 && table.get('k') === 'third', 1_000)
     setBlocked(false, ...regions.ordinaryIds)
     await regions.done(Promise.all([reading, worker.close(), table.close()]))
   })
@@ -129,13 +130,13 @@ describe('reads in the region of a standby', () => {
       const { token: after } = await regions.done(writer.send('a'))
       const brokerId = regions.leaderOf('t')
       expect(await readWith(regions, client, { readFrom: 'nearest', after })).toEqual({ count: 1, brokerId })
-      await regions.virtual.until(() => seen.length === 1)
+      await regions.stage.until(() => seen.length === 1)
 
-      if (fault === 'down') await regions.stage.startNodes(4)
+      if (fault === 'down') await regions.stage.start(4)
       else regions.setBlocked(false)
-      await regions.virtual.pass(15_000)
+      await regions.stage.pass(15_000)
       await readWith(regions, client, { readFrom: 'nearest' })
-      await regions.virtual.pass(1_000)
+      await regions.stage.pass(1_000)
       expect(await readWith(regions, client, { readFrom: 'nearest', after })).toEqual({
         count: 1,
         brokerId: 4,
@@ -211,16 +212,16 @@ describe('a client in the main region', () => {
     const regions = await Regions.start()
     await regions.topic('t')
     await regions.untilPoint()
-    const { client, name } = regions.virtual.cluster.client({
+    const { client, name } = regions.stage.cluster.client({
       bootstrapNodes: regions.ordinaryIds,
       options: { requestTimeoutMs: 8_000 },
     })
     const topic = client.topic('t', FORMAT)
     regions.setBlocked(true)
-    await regions.virtual.until(() => regions.stage.imageOn(1).brokers.get(4)!.fenced)
+    await regions.stage.until(() => imageOn(regions.stage, 1).brokers.get(4)!.fenced)
     await regions.done(topic.send('lost'))
     for (const id of regions.ordinaryIds)
-      regions.virtual.network.partition([[name], [regions.stage.node(id).name]])
+      regions.stage.network.partition([[name], [regions.stage.node(id).name]])
     await regions.failOver()
     await regions.done(topic.send('new'), 120_000)
     expect(await regions.values('t')).toEqual(['new'])
@@ -235,9 +236,9 @@ describe('a client in the main region', () => {
     await regions.done(describeCluster())
     expect(await durationMs(regions, describeCluster)).toBeLessThan(1_000)
     setBlocked(false, ...regions.ordinaryIds)
-    await regions.virtual.pass(10_000)
+    await regions.stage.pass(10_000)
     await regions.done(describeCluster())
-    await regions.virtual.pass(2_000)
+    await regions.stage.pass(2_000)
     setBlocked(true, 4)
     expect(await durationMs(regions, describeCluster)).toBeLessThan(1_000)
   })
@@ -250,13 +251,13 @@ describe('standbys.list', () => {
       const regions = await Regions.start({ startsStandbys: false })
       regions.stage.node(4).clockSettings = { wallAheadMs }
       await regions.addStandby()
-      await regions.virtual.pass(3_000)
+      await regions.stage.pass(3_000)
       const [near, far] = [clientIn(regions, 'near'), clientIn(regions, 'far', [1, 2, 3, 4])]
       for (const { client } of [near, far]) {
         await regions.done(client.admin.describeCluster())
         expect((await regions.status(client)).pointAgeMs).toBeLessThan(4_000)
       }
-      const { kernel } = regions.virtual
+      const { kernel } = regions.stage
       const cutAtMs = kernel.nowMs
       const newcomer = clientIn(regions, 'far', [1, 2, 3, 4])
       regions.setBlocked(true)
@@ -265,7 +266,7 @@ describe('standbys.list', () => {
       regions.stage.node(4).currentIncarnation!.clock.jumpWall(-2 * wallAheadMs)
 
       for (const waitMs of [20_000, 60_000]) {
-        await regions.virtual.pass(waitMs)
+        await regions.stage.pass(waitMs)
         for (const side of [near, far, newcomer]) {
           const askedAtMs = kernel.nowMs
           const [status] = await regions.done(side.client.admin.standbys.list(), 2_500)
@@ -284,7 +285,7 @@ describe('standbys.list', () => {
     regions.setBlocked(true)
     const { leaderId } = await regions.done(quorum.describe())
     await regions.done(quorum.transferController({ nodeId: (leaderId % 3) + 1 }))
-    await regions.virtual.pass(20_000)
+    await regions.stage.pass(20_000)
     expect(await regions.status(clientIn(regions, 'near').client)).toEqual({
       ...{ nodeId: 4, state: 'silent' },
       ...{ reportAgeMs: null, pointAgeMs: null, obstacle: null },

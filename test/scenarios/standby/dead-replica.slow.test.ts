@@ -9,15 +9,15 @@ it.each([false, true])(
   'a drain, a promotion and an unclean election (a move has begun: %s) -> the dead broker can be unregistered',
   async (hasMove) => {
     const regions = await Regions.start({ ordinary: 3 })
-    const { client, stage, virtual } = regions
+    const { client, stage } = regions
     const { admin } = client
     await regions.done(admin.createTopic({ name: 't', replicationFactor: 1 }))
     await regions.done(client.topic('t', { value: json() }).send('a'))
     await regions.untilPoint()
     const broker = regions.leaderOf('t')!
     stage.kill(broker)
-    await virtual.until(() => regions.leaderOf('t') === null)
-    await virtual.pass(3_000)
+    await stage.until(() => regions.leaderOf('t') === null)
+    await stage.pass(3_000)
     if (hasMove) {
       await regions.done(
         admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [1 + (broker % 3)] }]),
@@ -35,14 +35,14 @@ it.each([false, true])(
     })
 
     await regions.done(admin.standbys.promote({ nodeId: STANDBY }))
-    await virtual.pass(1_000)
+    await stage.pass(1_000)
     const [elected] = await regions.done(
       admin.electLeaders({ topic: 't', election: { kind: 'unclean', replica: STANDBY } }),
     )
     expect(elected!.error).toBeNull()
-    await virtual.pass(1_000)
+    await stage.pass(1_000)
     expect((await drain()).stuck).toEqual([])
-    await virtual.pass(5_000)
+    await stage.pass(5_000)
     await regions.done(admin.brokers.unregister({ broker }))
     expect(await regions.done(admin.listReassignments())).toEqual([])
     expect(await regions.values('t')).toEqual(['a'])

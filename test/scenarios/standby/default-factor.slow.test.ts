@@ -11,7 +11,7 @@ const settings = {
 }
 
 async function shortages(regions: Regions): Promise<string[]> {
-  const { problems } = await regions.done(regions.stage.client().admin.cluster.health())
+  const { problems } = await regions.done(regions.stage.newClient().admin.cluster.health())
   return problems.filter(({ code }) => code === 'too-few-brokers').map(({ message }) => message)
 }
 
@@ -27,7 +27,7 @@ describe('replication factors from settings', () => {
     const worker = topic.work('mailers', ({ value }) => void seen.push(value))
     await regions.done(worker.ready())
     await regions.done(client.transaction((tx) => topic.send('a', { tx })))
-    await regions.virtual.until(() => seen.length === 1)
+    await regions.stage.until(() => seen.length === 1)
 
     const { partitions } = await regions.done(client.admin.describeTopic('dlq.emails.mailers'))
     expect(partitions[0]!.replicas).toEqual([4])

@@ -11,7 +11,7 @@ const NODES = [1, 2, 3, 4]
 it.each(SEEDS)('seed %d -> no node keeps a dead letter or result of the erased key', async (seed) => {
   const random = seededRandom(seed)
   const regions = await Regions.start({ seed, settings: { 'log.segment.delete.delay.ms': 0 } })
-  const { client, stage, virtual } = regions
+  const { client, stage } = regions
   const [jobs, results] = [
     client.topic('jobs', { value: text() }),
     client.topic('results', { value: text() }),
@@ -25,7 +25,7 @@ it.each(SEEDS)('seed %d -> no node keeps a dead letter or result of the erased k
     return `result: ${value}`
   }
   const worker = jobs.work('mail', run, { retry: { attempts: 1 }, results })
-  await virtual.pass(10_000)
+  await stage.pass(10_000)
   await regions.done(worker.close())
   await regions.untilPoint()
 
@@ -37,20 +37,20 @@ it.each(SEEDS)('seed %d -> no node keeps a dead letter or result of the erased k
       : client.admin.deleteRecords({ topic: 'jobs', partition: 0, before: 'end' })
   const killed = NODES.filter(() => random.below(3) > 0)
   for (const id of killed) stage.kill(id)
-  await virtual.pass(random.below(2) * random.below(5_000))
+  await stage.pass(random.below(2) * random.below(5_000))
   const first = remove().catch(() => {})
   while (killed.length > 0) {
     stage.node(killed.splice(random.below(killed.length), 1)[0]!).start()
-    await virtual.pass(random.below(2) * random.below(6_000))
+    await stage.pass(random.below(2) * random.below(6_000))
   }
   await regions.done(first)
-  await virtual.untilAllReady()
-  await virtual.pass(10_000)
+  await stage.untilAllReady()
+  await stage.pass(10_000)
   if ((await regions.done(client.admin.listTopics())).some(({ name }) => name === 'jobs'))
     await regions.done(remove())
 
   // The journal keeps recent writes for a few minutes, so only the logs count.
-  await virtual.pass(5_000)
+  await stage.pass(5_000)
   const holders = (content: string): number[] =>
     NODES.filter((id) => regions.isOnDisk(id, content, `${DATA_DIR}/topics`))
   expect([holders('bad job of ada'), holders('result: good job of ada')]).toEqual([[], []])

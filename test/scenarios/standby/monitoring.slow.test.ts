@@ -24,7 +24,7 @@ async function blockPoints(regions: Regions): Promise<void> {
   const { admin } = regions.client
   await regions.done(admin.createTopic({ name: 'secret', replicationFactor: 1 }))
   await regions.done(admin.reassignPartitions([{ topic: 'secret', partition: 0, replicas: [3] }]))
-  await regions.virtual.pass(3_000)
+  await regions.stage.pass(3_000)
   await regions.stop(3)
 }
 
@@ -51,11 +51,11 @@ describe('cluster health', () => {
     await regions.done(regions.client.admin.standbys.add({ nodeId: 4 }))
     expect(await summary(regions)).toBe('healthy standby-down')
     await regions.addStandby()
-    await regions.virtual.pass(2_000)
+    await regions.stage.pass(2_000)
     expect(await summary(regions)).toBe('healthy')
     regions.stage.node(4).currentIncarnation!.clock.pause()
     expect(await summary(regions)).toBe('healthy standby-down')
-    await regions.virtual.pass(90_000)
+    await regions.stage.pass(90_000)
     const { problems } = await regions.done(regions.clientOf(1).admin.cluster.health(), 1_000)
     expect(problems).toMatchObject([
       { code: 'standby-down', brokerId: 4, advice: expect.stringMatching(/would lose the last 1\.\d min\./) },
@@ -67,7 +67,7 @@ describe('cluster health', () => {
     regions.setBlocked(true)
     const nodeId = (activeController(regions) % 3) + 1
     await regions.done(regions.client.admin.quorum.transferController({ nodeId }))
-    await regions.virtual.pass(2_000)
+    await regions.stage.pass(2_000)
     const { status, problems } = await regions.done(regions.clientOf(1).admin.cluster.health())
     expect(status).toBe('healthy')
     expect(problems).toContainEqual(
@@ -78,7 +78,7 @@ describe('cluster health', () => {
   it('SBY-08: only the cut-off standby is in reach -> no controller, and the age of its point', async () => {
     const regions = await Regions.start()
     regions.stage.kill(...regions.ordinaryIds)
-    await regions.virtual.pass(20_000)
+    await regions.stage.pass(20_000)
     const { status, standbys } = await regions.done(regions.clientOf(4).admin.cluster.health())
     expect(status).toBe('unavailable')
     expect(standbys![0]!.pointAgeMs).toBeGreaterThan(20_000)
@@ -88,8 +88,8 @@ describe('cluster health', () => {
     const regions = await Regions.start({ startsStandbys: false })
     await blockPoints(regions)
     await regions.done(regions.client.admin.standbys.add({ nodeId: 4 }))
-    await regions.stage.startNodes(4)
-    await regions.virtual.pass(70_000)
+    await regions.stage.start(4)
+    await regions.stage.pass(70_000)
     const { problems } = await regions.done(regions.client.admin.cluster.health())
     expect(problems.filter(({ code }) => code.startsWith('standby'))).toMatchObject([
       { code: 'standby-no-point', severity: 'warning', advice: expect.stringContaining('secret') },
@@ -109,13 +109,13 @@ describe('cluster health', () => {
       admin.acls.add({ principal: 'User:watcher', operation: 'describe', resource: 'cluster' }),
     )
     await blockPoints(regions)
-    await regions.virtual.pass(70_000)
+    await regions.stage.pass(70_000)
     const stale = { code: 'standby-stale', severity: 'warning' }
     expect((await regions.done(admin.cluster.health())).problems).toContainEqual(
       expect.objectContaining({ ...stale, advice: expect.stringContaining('secret') }),
     )
     for (const nodeId of [1, 4]) {
-      const { client } = regions.virtual.cluster.client({ bootstrapNodes: [nodeId], options: { auth } })
+      const client = regions.stage.newClient({ bootstrapNodes: [nodeId], options: { auth } })
       expect((await regions.status(client)).obstacle).toContain('describe-configs')
       const health = await regions.done(client.admin.cluster.health())
       expect(health.problems).toContainEqual(expect.objectContaining(stale))
@@ -132,11 +132,11 @@ describe('metrics', () => {
       kafka_controller_kafkacontroller_activebrokercount: 3,
       kafka_controller_kafkacontroller_fencedbrokercount: 0,
     }
-    await regions.virtual.pass(2_000)
+    await regions.stage.pass(2_000)
     expect(await scrape(regions, activeController(regions), names)).toMatchObject(counts)
     expect(await scrape(regions, 1, /^kafka_brokers$/)).toEqual({ kafka_brokers: 3 })
     regions.setBlocked(true)
-    await regions.virtual.pass(70_000)
+    await regions.stage.pass(70_000)
     const age = { asymmetricMatch: (seconds: number) => seconds >= 70 && seconds < 80 }
     const ofStandby = {
       'vltava_standby_point_age_seconds{standby="4"}': age,

@@ -3,6 +3,7 @@ import { recoveredText } from '../../../src/cli/cluster/recover-text.ts'
 import { json } from '../../../src/client/browser.ts'
 import { nonObserverReplicas } from '../../../src/core/metadata/cluster-image.ts'
 import type { MoveProgress } from '../../../src/model/standby/move-progress.ts'
+import { imageOn, replaceDisks } from '../recovery/operator.ts'
 import { Regions } from './regions.ts'
 
 const OLD = [1, 2, 3]
@@ -10,7 +11,7 @@ const NEW = [4, 5, 6]
 
 /** An application that writes one number after another to `orders`, and must never see an error. */
 function startLoad(regions: Regions): () => Promise<void> {
-  const orders = regions.stage.client().topic('orders', { value: json() })
+  const orders = regions.stage.newClient().topic('orders', { value: json() })
   const sent: number[] = []
   let isStopped = false
   const run = async (): Promise<void> => {
@@ -46,7 +47,7 @@ async function oneStep(regions: Regions, nodeIds: readonly number[]): Promise<Mo
 }
 
 function replicasOf(regions: Regions, nodeId: number, topic: string): readonly (readonly number[])[] {
-  const { topics, topicIds } = regions.stage.imageOn(nodeId)
+  const { topics, topicIds } = imageOn(regions.stage, nodeId)
   return topics.get(topicIds.get(topic)!)!.partitions.map(nonObserverReplicas)
 }
 
@@ -55,7 +56,7 @@ async function expectRunsOn(regions: Regions, nodeIds: readonly number[], standb
   // No node lists the other new nodes as controllers, which it would need on an empty disk.
   const tolerated = ['log-tails-saved', ...(nodeIds === NEW ? ['voter-list-stale'] : [])]
   expect(health.problems.filter(({ code }) => !tolerated.includes(code))).toEqual([])
-  const image = regions.stage.imageOn(nodeIds[0]!)
+  const image = imageOn(regions.stage, nodeIds[0]!)
   expect(image.voters.map(({ nodeId }) => nodeId).toSorted((a, b) => a - b)).toEqual(nodeIds)
   expect(image.standbys!.nodeIds).toEqual(standbys)
   expect(replicasOf(regions, nodeIds[0]!, 'orders').map((ids) => ids.toSorted((a, b) => a - b))).toEqual(
@@ -77,7 +78,7 @@ async function failOverAndRejoin(regions: Regions): Promise<void> {
     ),
   )
   await regions.done(regions.client.admin.standbys.add({ nodeIds: ordinaryIds }))
-  await stage.startNodes(...ordinaryIds)
+  await stage.start(...ordinaryIds)
   for (const id of ordinaryIds) await regions.untilPoint(id)
 }
 
@@ -100,7 +101,7 @@ describe('a move of the cluster', () => {
         await expectRunsOn(regions, regions.ordinaryIds, [regions.standbyId])
         expect(regions.logOn(regions.standbyId, 'orders')).toBe(log)
       }
-      expect(regions.virtual.events).not.toContain('partition-moved-away')
+      expect(regions.stage.events).not.toContain('partition-moved-away')
     },
   )
 
@@ -137,7 +138,7 @@ describe('a move of the cluster', () => {
     for (const id of NEW) await regions.untilPoint(id)
     const sent: number[] = []
     const roles = (): string => {
-      const { voters, standbys, topics } = regions.stage.imageOn(4)
+      const { voters, standbys, topics } = imageOn(regions.stage, 4)
       const observers = [...topics.values()].map(({ partitions }) => partitions.map((one) => one.observers))
       return JSON.stringify([voters, standbys, observers])
     }
@@ -150,7 +151,7 @@ describe('a move of the cluster', () => {
       await regions.done(orders.send(sent.length, { partition: 0 }))
       sent.push(sent.length)
       regions.stage.kill(...OLD, ...NEW)
-      await regions.stage.startNodes(...OLD, ...NEW)
+      await regions.stage.start(...OLD, ...NEW)
     }
     await moveTo(regions, NEW)
     await expectRunsOn(regions, NEW, OLD)
@@ -162,7 +163,7 @@ describe('a move of the cluster', () => {
     const { stage } = regions
     await regions.addStandby(2)
     stage.node(3).settings = { 'process.roles': 'broker' }
-    await stage.startNodes(3)
+    await stage.start(3)
     await regions.done((await regions.topic('orders', { partitions: 2 })).send('a', { partition: 0 }))
     await regions.untilPoint()
     stage.kill(3)
@@ -171,10 +172,10 @@ describe('a move of the cluster', () => {
     expect(advice).toContain('Start the old brokers without a vote (3) on empty data directories')
 
     await regions.done(regions.client.admin.standbys.add({ nodeId: 1 }))
-    await stage.startNodes(1)
+    await stage.start(1)
     await regions.untilPoint(1)
     expect(await moveTo(regions, [1])).toMatchObject({ stage: 'done', standbys: [2] })
-    await stage.replace(3)
+    await replaceDisks(stage, 3)
     await regions.done(regions.client.admin.cluster.balance())
     expect(replicasOf(regions, 1, 'orders').flat()).toContain(3)
     expect(await regions.values('orders')).toEqual(['a'])
@@ -195,7 +196,7 @@ describe('a move of the cluster', () => {
     await regions.stop(3)
     for (const id of NEW) await regions.untilPoint(id)
     expect(await moveTo(regions, NEW)).toMatchObject({ stage: 'done', standbys: OLD })
-    await regions.stage.startNodes(3)
+    await regions.stage.start(3)
     await regions.untilPoint(3)
     await expectRunsOn(regions, NEW, OLD)
   })
@@ -240,12 +241,12 @@ describe('a move of the cluster', () => {
     const regions = await Regions.start({ standbys: 2 })
     await regions.topic('orders')
     await regions.stop(5)
-    await regions.virtual.until(() => regions.stage.imageOn(1).brokers.get(5)!.fenced)
-    const before = regions.stage.imageOn(1)
+    await regions.stage.until(() => imageOn(regions.stage, 1).brokers.get(5)!.fenced)
+    const before = imageOn(regions.stage, 1)
     await expect(moveTo(regions, [4, 5])).rejects.toMatchObject({
       message: expect.stringContaining('Node 5 is not running'),
       definite: true,
     })
-    expect(regions.stage.imageOn(1)).toBe(before)
+    expect(imageOn(regions.stage, 1)).toBe(before)
   })
 })

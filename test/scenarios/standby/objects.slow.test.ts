@@ -31,15 +31,15 @@ describe('a standby and the object store', () => {
         'remote.storage.delete.delay.ms': deleteDelayMs,
       }
       const regions = await Regions.start({ settings: { ...settings, ...cleanup } })
-      const { virtual } = regions
+      const { stage } = regions
       const events = await regions.topic('events', { configs: TIERED })
       const uploadedBelow = () => regions.logOn(4, 'events')!.remoteRange?.endOffset
       const kept = await sendAll(regions, events, 'kept')
-      await virtual.until(() => uploadedBelow() === 8 && regions.logOn(4, 'events')!.localLogStartOffset > 0)
+      await stage.until(() => uploadedBelow() === 8 && regions.logOn(4, 'events')!.localLogStartOffset > 0)
       await regions.freezePoint()
       await sendAll(regions, events, 'lost')
-      await virtual.until(() => uploadedBelow() === 16)
-      await virtual.pass(5_000)
+      await stage.until(() => uploadedBelow() === 16)
+      await stage.pass(5_000)
 
       const { standby } = await regions.failOver()
       expect(standby!.losses).toEqual([
@@ -47,7 +47,7 @@ describe('a standby and the object store', () => {
       ])
       const added = await sendAll(regions, events, 'new')
       expect(await regions.values('events')).toEqual([...kept, ...added])
-      await virtual.until(() => uploadedBelow() === 16, 600_000)
+      await stage.until(() => uploadedBelow() === 16, 600_000)
       expect(await regions.values('events')).toEqual([...kept, ...added])
     },
   )
@@ -56,7 +56,7 @@ describe('a standby and the object store', () => {
     const regions = await Regions.start({ settings, startsStandbys: false })
     const events = await regions.topic('events', { configs: TIERED })
     const values = await sendAll(regions, events, 'a')
-    await regions.virtual.until(() =>
+    await regions.stage.until(() =>
       [1, 2, 3].every((id) => regions.logOn(id, 'events')!.localLogStartOffset > 0),
     )
     await regions.addStandby()
@@ -82,11 +82,11 @@ describe('a standby and the object store', () => {
         // The objects may go only once the standby has them too.
         await regions.stop(4)
         await regions.done(restores.download('copy'))
-        await regions.virtual.pass(20_000)
+        await regions.stage.pass(20_000)
         expect(regions.logOn(1, 'copy')!.remoteRange).not.toBeNull()
-        await regions.stage.startNodes(4)
+        await regions.stage.start(4)
         await regions.done(restores.waitForDownload('copy'))
-        await regions.virtual.pass(1_000)
+        await regions.stage.pass(1_000)
       }
       expect(regions.logOn(4, 'copy')!.localLogStartOffset).toBe(0)
 

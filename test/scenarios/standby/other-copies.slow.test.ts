@@ -5,15 +5,16 @@ import type { Transport } from '../../../src/io/net/transport.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { findRunningNodes } from '../../../src/server/recovery/other-nodes.ts'
 import type { RecoverOptions } from '../../../src/server/recovery/recover-directory.ts'
+import { imageOn, offlineEnvironment, recoverNode } from '../recovery/operator.ts'
 import { Regions } from './regions.ts'
 
 let operatorCount = 0
 
 /** Recovers as the command does, which asks the other nodes. */
-function recover({ stage, virtual }: Regions, id: number, options: Partial<RecoverOptions> = {}) {
-  const { clock, log } = stage.environment(id)
-  const transport = virtual.network.endpoint({ name: `operator-${operatorCount++}`, clock })
-  return stage.recover(id, {
+function recover({ stage }: Regions, id: number, options: Partial<RecoverOptions> = {}) {
+  const { clock, log } = offlineEnvironment(stage, id)
+  const transport = stage.network.endpoint({ name: `operator-${operatorCount++}`, clock })
+  return recoverNode(stage, id, {
     findRunningNodes: findRunningNodes.bind(null, { transport, clock, log }),
     ...options,
   })
@@ -29,27 +30,27 @@ describe('the preview beside a node on an old snapshot that has taken more recor
     ['their metadata has parted too', true],
   ])('%s -> neither is called the better copy', async (_, hasRestarted) => {
     const regions = await Regions.start({ ordinary: 1 })
-    const { stage, virtual } = regions
+    const { stage } = regions
     const orders = await regions.topic('orders')
     await regions.done(orders.send('a'))
     await regions.untilPoint()
     const restore = stage.node(1).disk.snapshot()
     if (hasRestarted) {
       stage.kill(1)
-      await stage.startNodes(1)
+      await stage.start(1)
     }
     await regions.done(orders.send('newer'))
     await regions.untilPoint()
     stage.kill(1, 2)
     restore()
-    await stage.startNodes(1)
+    await stage.start(1)
     for (const value of ['x', 'y'])
       await regions.done(regions.clientOf(1).topic('orders', { value: json() }).send(value))
     expect(await preview(regions, 2)).toContain('Node 1 and this node have DIFFERENT histories')
 
     await regions.stop(1)
     stage.node(2).start()
-    await virtual.pass(5_000)
+    await stage.pass(5_000)
     expect(await preview(regions, 1)).toContain('Standby 2 and this node have DIFFERENT histories')
   })
 })
@@ -80,9 +81,9 @@ describe('a second recovery', () => {
   )
 
   it('the certificate of the recovered node cannot be verified -> refused all the same, and no login is sent', async () => {
-    const { stage, virtual } = await recoveredOn2()
-    const { clock, log } = stage.environment(3)
-    const endpoint = virtual.network.endpoint({ name: 'operator-without-ca', clock })
+    const { stage } = await recoveredOn2()
+    const { clock, log } = offlineEnvironment(stage, 3)
+    const endpoint = stage.network.endpoint({ name: 'operator-without-ca', clock })
     const transport: Transport = {
       connect: (url, options) =>
         options.credentials?.skipsVerification
@@ -91,30 +92,30 @@ describe('a second recovery', () => {
     }
     const logIn = vi.fn(async () => {})
     const asker = { transport, clock, log, prepareLogIn: async () => logIn }
-    await expect(stage.recover(3, { findRunningNodes: findRunningNodes.bind(null, asker) })).rejects.toThrow(
-      'node 2 runs in the recovered cluster',
-    )
+    await expect(
+      recoverNode(stage, 3, { findRunningNodes: findRunningNodes.bind(null, asker) }),
+    ).rejects.toThrow('node 2 runs in the recovered cluster')
     expect(logIn).not.toHaveBeenCalled()
   })
 
   it('the recovered node demands a client certificate -> refused, because its history is unknown', async () => {
     const { stage } = await recoveredOn2()
-    const { clock, log } = stage.environment(3)
+    const { clock, log } = offlineEnvironment(stage, 3)
     const transport: Transport = {
       connect: (url) =>
         Promise.reject(new VltavaError(url.includes('node-2') ? 'TLS_FAILED' : 'CONNECTION_FAILED')),
     }
     const options = { findRunningNodes: findRunningNodes.bind(null, { transport, clock, log }) }
-    await expect(stage.recover(3, options)).rejects.toThrow('Node 2 runs, but could not be asked')
-    await stage.recover(3, { ...options, force: true })
+    await expect(recoverNode(stage, 3, options)).rejects.toThrow('Node 2 runs, but could not be asked')
+    await recoverNode(stage, 3, { ...options, force: true })
   })
 
   it('the node has stored its refusal, and the recovered node is lost too -> only --force recovers, and supersedes the first', async () => {
     const regions = await recoveredOn2()
-    const { stage, virtual } = regions
-    const first = stage.imageOn(2).recovery!
+    const { stage } = regions
+    const first = imageOn(stage, 2).recovery!
     stage.node(1).start()
-    await virtual.until(() => virtual.failures.splice(0).length === 1)
+    await stage.until(() => stage.failures.splice(0).length === 1)
     stage.kill(2)
 
     await expect(recover(regions, 1)).rejects.toThrow('node 2 of the recovered cluster has refused this one')
@@ -122,16 +123,16 @@ describe('a second recovery', () => {
       /--force overrides this refusal: The cluster was already recovered.* since that recovery is LOST/,
     )
     await recover(regions, 1, { force: true })
-    await stage.startNodes(1)
-    const second = stage.imageOn(1).recovery!
+    await stage.start(1)
+    const second = imageOn(stage, 1).recovery!
     expect(second.recoveryId).toMatch(/^2-/)
     expect(second.leaderEpoch - first.leaderEpoch).toBeGreaterThan(2 ** 20)
     expect(second.metadataOffset - first.metadataOffset).toBeGreaterThan(2 ** 26)
     stage.node(2).start()
-    await virtual.until(() => virtual.failures.splice(0).length === 1)
-    await stage.startNodes(2)
+    await stage.until(() => stage.failures.splice(0).length === 1)
+    await stage.start(2)
     await regions.untilPoint(2)
-    expect(stage.imageOn(2).recovery).toEqual(second)
+    expect(imageOn(stage, 2).recovery).toEqual(second)
     expect(await regions.values('orders')).toEqual(['kept'])
   })
 })
@@ -155,7 +156,7 @@ describe('the preview of a recovery', () => {
 
     stage.kill(1)
     for (const id of [2, 4]) stage.node(id).start()
-    await regions.virtual.pass(3_000)
+    await regions.stage.pass(3_000)
     const onVoter = await preview(regions, 1)
     expect(onVoter).toContain('add up to 3.')
     expect(onVoter).toMatch(/Standby 4, with its point from \S+, has no record that this node lacks/)
@@ -195,7 +196,7 @@ describe('the preview of a recovery', () => {
 describe('a standby that restarts while its cluster is down', () => {
   it('logins are required -> a user with a password gets its status, and a preview without one still finds it', async () => {
     const regions = await Regions.start({ settings: { authorizer: 'on', login: 'required' } })
-    const { stage, virtual, client } = regions
+    const { stage, client } = regions
     const auth = { user: 'watcher', password: 'a-long-enough-password' }
     await regions.done(
       client.admin.users.create({ name: auth.user, password: auth.password, iterations: 4_096 }),
@@ -204,30 +205,30 @@ describe('a standby that restarts while its cluster is down', () => {
       client.admin.acls.add({ principal: 'User:watcher', operation: 'describe', resource: 'cluster' }),
     )
     await regions.untilPoint()
-    await virtual.pass(1_000)
+    await stage.pass(1_000)
     stage.kill(1, 2, 3, 4)
     stage.node(4).start()
-    await virtual.pass(5_000)
-    const watcher = virtual.cluster.client({ bootstrapNodes: [4], options: { auth } }).client
+    await stage.pass(5_000)
+    const watcher = stage.newClient({ bootstrapNodes: [4], options: { auth } })
     expect((await regions.status(watcher)).pointAgeMs).toBeGreaterThan(5_000)
     expect(await preview(regions, 1)).toContain('Standby 4 was NOT compared: it runs, but could not be asked')
   })
 
   it('its status is asked for -> it reports the age of its point, and can be recovered', async () => {
     const regions = await Regions.start()
-    const { stage, virtual } = regions
+    const { stage } = regions
     await regions.done((await regions.topic('orders')).send('kept'))
     await regions.untilPoint()
     stage.kill(1, 2, 3, 4)
     stage.node(4).start()
-    await virtual.pass(20_000)
+    await stage.pass(20_000)
     const status = await regions.status(regions.clientOf(4))
     expect(status).toMatchObject({ nodeId: 4, isStale: true })
     expect(status.pointAgeMs).toBeGreaterThan(20_000)
     expect(status.pointAgeMs).toBeLessThan(30_000)
     await regions.stop(4)
     await recover(regions, 4)
-    await stage.startNodes(4)
+    await stage.start(4)
     await regions.done(regions.clientOf(4).topic('orders', { value: json() }).send('new'))
     expect(await regions.values('orders')).toEqual(['kept', 'new'])
   })

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { json, text } from '../../../src/client/browser.ts'
 import { HEALTHY_DISK } from '../../../src/testing/simulation/simulated-disk.ts'
+import { imageOn } from '../recovery/operator.ts'
 import { COMPACTED, EAGER_CLEANUP, large, Regions, SMALL_SEGMENTS } from './regions.ts'
 
 type Topic = Awaited<ReturnType<Regions['topic']>>
@@ -18,7 +19,7 @@ async function tableOf(regions: Regions, topic: string): Promise<Record<string, 
 }
 
 function untilCompacted(regions: Regions, nodeId: number, topic: string, offset: number): Promise<number> {
-  return regions.virtual.until(() => regions.logOn(nodeId, topic)!.compaction.level.cleanedBelow > offset)
+  return regions.stage.until(() => regions.logOn(nodeId, topic)!.compaction.level.cleanedBelow > offset)
 }
 
 describe('the point of a standby', () => {
@@ -31,7 +32,7 @@ describe('the point of a standby', () => {
     await untilCompacted(regions, regions.leaderOf('state'), 'state', 12)
     await sendKeys(regions, state, 'newest', 1)
     await regions.untilCopied('state')
-    await regions.virtual.pass(2_000)
+    await regions.stage.pass(2_000)
     const { compactedBelow, level } = regions.logOn(4, 'state')!.compaction
     expect(compactedBelow).toBeGreaterThan(9)
     expect(level.cleanedBelow).toBeGreaterThan(0)
@@ -42,23 +43,23 @@ describe('the point of a standby', () => {
 
   it('SBY-06: the leader compacts beyond a cut before it is copied -> that cut never becomes the point', async () => {
     const regions = await Regions.start({ settings: EAGER_CLEANUP })
-    const { client, virtual } = regions
+    const { client, stage } = regions
     const state = await regions.topic('state', { configs: COMPACTED })
     await regions.done(client.admin.reassignPartitions([{ topic: 'state', partition: 0, replicas: [3, 2] }]))
     await regions.done(client.admin.electLeaders({ topic: 'state' }).catch(() => {}))
-    await virtual.until(() => regions.leaderOf('state') === 3)
+    await stage.until(() => regions.leaderOf('state') === 3)
     await regions.done(client.admin.quorum.transferController({ nodeId: 1 }).catch(() => {}))
     await regions.untilPoint()
     regions.setBlocked(true, [3])
     // Otherwise the records that the leader pushes would arrive later, as they were.
-    virtual.network.breakChannels('node-3', 'node-4')
+    stage.network.breakChannels('node-3', 'node-4')
     await sendKeys(regions, state, 'at the cut')
-    await virtual.until(() => regions.report()!.obstacle?.includes('Partition 0 of state') === true)
+    await stage.until(() => regions.report()!.obstacle?.includes('Partition 0 of state') === true)
     await sendKeys(regions, state, 'later')
     await untilCompacted(regions, 3, 'state', 12)
     regions.setBlocked(false, [3])
 
-    await virtual.until(
+    await stage.until(
       () => regions.report()!.obstacle?.includes('was compacted before it was copied') === true,
     )
     await regions.untilPoint()
@@ -74,13 +75,13 @@ describe('the point of a standby', () => {
     regions.stage.kill(4)
     await regions.done(regions.client.producer().send({ topic: 'state', key: 'deleted', value: null }))
     await sendKeys(regions, state, 'a')
-    await regions.virtual.pass(10_000)
+    await regions.stage.pass(10_000)
     const removedBelow = () => regions.logOn(regions.leaderOf('state'), 'state')!.compaction.removedBelow
     expect(removedBelow()).toBe(0)
 
-    await regions.stage.startNodes(4)
-    await regions.virtual.until(() => removedBelow() > 1)
-    expect(regions.virtual.events).not.toContain('standby-point-removed')
+    await regions.stage.start(4)
+    await regions.stage.until(() => removedBelow() > 1)
+    expect(regions.stage.events).not.toContain('standby-point-removed')
   })
 
   it('records are deleted in an idle partition -> the standby deletes them with its next point, and does not poll meanwhile', async () => {
@@ -89,19 +90,19 @@ describe('the point of a standby', () => {
     for (const value of ['a', 'b']) await regions.done(orders.send(value))
     await regions.freezePoint()
     await regions.done(regions.client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 1 }))
-    await regions.virtual.pass(1_000)
+    await regions.stage.pass(1_000)
     const { registry, image } = regions.stage.node(4).server!.broker!
     const hosted = registry.find(registry.keyOf(image.topicIds.get('orders')!, 0))!
     expect([hosted.log.logStartOffset, hosted.follower!.logChanges.reportedLogStartOffset]).toEqual([0, 1])
 
     await regions.untilPoint()
-    await regions.virtual.until(() => hosted.log.logStartOffset === 1, 2_000)
+    await regions.stage.until(() => hosted.log.logStartOffset === 1, 2_000)
   })
 
   it('an erasure -> it is pending until the bytes have left the standby, and stays erased after a recovery', async () => {
     const settings = { 'log.cleaner.erase.max.lag.ms': 1_800_000, 'standby.point.interval.ms': 30_000 }
     const regions = await Regions.start({ ordinary: 1, settings })
-    const { stage, virtual } = regions
+    const { stage } = regions
     const users = regions.client.topic('users', { key: text(), value: json() })
     await regions.done(
       users.create({ keyIndex: true, partitions: 1, configs: { 'file.delete.delay.ms': '0' } }),
@@ -111,14 +112,14 @@ describe('the point of a standby', () => {
     await regions.untilPoint()
     await regions.stop(2)
     await regions.done(users.erase('ada'))
-    await virtual.pass(1_000_000)
+    await stage.pass(1_000_000)
     const pending = async () => (await regions.done(users.erasureStatus('ada')))!.pending
     expect(await pending()).toMatchObject([{ brokerId: 2, reason: 'unreachable' }])
     expect(regions.isOnDisk(2, 'ada@example.com')).toBe(true)
 
-    await stage.startNodes(2)
+    await stage.start(2)
     expect(await pending()).toMatchObject([{ brokerId: 2, reason: 'scheduled' }])
-    await virtual.pass(90_000)
+    await stage.pass(90_000)
     expect(await pending()).toEqual([])
     expect([regions.isOnDisk(2, 'ada@example.com'), regions.isOnDisk(2, 'bob@example.com')]).toEqual([
       false,
@@ -141,7 +142,7 @@ describe('the point of a standby', () => {
     await regions.done(users.erase('ada'))
 
     await regions.failOver()
-    await regions.virtual.pass(310_000)
+    await regions.stage.pass(310_000)
     const values = (await regions.records('users')).filter(({ value }) => value !== null)
     expect(values.map(({ key, value }) => [key, value])).toEqual([
       ['bob', 'now'],
@@ -151,13 +152,13 @@ describe('the point of a standby', () => {
 
   it('the point cannot advance -> an erasure fails and names the standby, until that is stopped', async () => {
     const regions = await Regions.start()
-    const { client, virtual } = regions
+    const { client, stage } = regions
     const users = client.topic('users', { key: text(), value: json() })
     await regions.done(users.create({ keyIndex: true, partitions: 1 }))
     await regions.done(client.admin.createTopic({ name: 'single', partitions: 3, replicationFactor: 1 }))
     await regions.untilPoint()
     await regions.stop(3)
-    await virtual.pass(1_000)
+    await stage.pass(1_000)
 
     const failure = await regions.done(users.erase('ada').catch((error) => error))
     expect(failure.message).toMatch(/a recovery on standby 4 would bring it back/)
@@ -176,7 +177,7 @@ describe('the point of a standby', () => {
       (receipt) => outcomes.push(receipt),
       (error) => outcomes.push(error),
     )
-    await regions.virtual.pass(5_000)
+    await regions.stage.pass(5_000)
     expect(outcomes).toMatchObject([{ offset: 0 }])
   })
 
@@ -186,17 +187,17 @@ describe('the point of a standby', () => {
     await regions.done(users.create({ keyIndex: true, partitions: 1 }))
     await regions.done(users.send('secret', { key: 'ada' }))
     const worker = users.work('mail', () => Promise.reject(new Error('no')), { retry: { attempts: 1 } })
-    await regions.virtual.pass(10_000)
+    await regions.stage.pass(10_000)
     await regions.done(worker.close())
     await regions.untilPoint()
     regions.stage.kill(2)
-    await regions.virtual.pass(5_000)
+    await regions.stage.pass(5_000)
     await regions.done(users.erase('ada'))
     const remove = () => regions.done(regions.client.admin.deleteTopic('users'))
     await expect(remove()).rejects.toThrow('Standby 2 may have them')
     // A deletion that waits must leave no timer in a broker that stops.
     const waiting = regions.client.admin.deleteTopic('users', { timeoutMs: 5_000 }).catch(() => 'failed')
-    await regions.virtual.pass(110)
+    await regions.stage.pass(110)
     await regions.stop(1)
     expect(await regions.done(waiting)).toBe('failed')
     // The broker has removed its own copy by now, and starts without a trace of it.
@@ -204,8 +205,8 @@ describe('the point of a standby', () => {
     await expect(remove()).rejects.toThrow('Standby 2 may have them')
     const trimming = regions.client.admin.deleteRecords({ topic: 'users', partition: 0, before: 'end' })
     await expect(regions.done(trimming)).rejects.toThrow('Standby 2 may have them')
-    await regions.stage.startNodes(2)
-    await regions.virtual.pass(10_000)
+    await regions.stage.start(2)
+    await regions.stage.pass(10_000)
     await remove()
     await regions.untilPoint()
     await regions.failOver()
@@ -220,12 +221,12 @@ describe('the point of a standby', () => {
     await regions.done(users.send('kept', { key: 'bob', delay: '30d' }))
     await regions.done(users.send('secret', { key: 'ada', delay: '30d' }))
     await regions.done(users.erase('ada'))
-    await regions.virtual.pass(1_300_000)
+    await regions.stage.pass(1_300_000)
     await regions.addStandby()
     const pending = async () => (await regions.done(users.erasureStatus('ada')))!.pending
-    await regions.virtual.pass(60_000)
+    await regions.stage.pass(60_000)
     await pending()
-    await regions.virtual.pass(60_000)
+    await regions.stage.pass(60_000)
     expect([await pending(), regions.isOnDisk(2, 'secret')]).toEqual([[], false])
   })
 
@@ -245,7 +246,7 @@ describe('the point of a standby', () => {
 
   it('SBY-07: an unclean election loses records of the point -> they are saved, and the next point lacks them', async () => {
     const regions = await Regions.start()
-    const { client, stage, virtual } = regions
+    const { client, stage } = regions
     const orders = await regions.topic('orders', { configs: { 'min.insync.replicas': '1' } })
     await regions.done(client.admin.reassignPartitions([{ topic: 'orders', partition: 0, replicas: [2, 3] }]))
     await regions.done(orders.send('a'))
@@ -253,14 +254,14 @@ describe('the point of a standby', () => {
     await regions.done(orders.send('lost'))
     await regions.untilPoint()
     stage.kill(2)
-    await stage.startNodes(3)
-    await virtual.pass(10_000)
+    await stage.start(3)
+    await stage.pass(10_000)
     const plans = await regions.done(client.admin.planUncleanElections({ topic: 'orders', replica: 3 }))
     await regions.done(client.admin.electUncleanLeaders(plans))
-    await virtual.until(() => virtual.events.includes('log-truncated-below-high-watermark'))
-    await virtual.until(() => regions.logOn(4, 'orders')!.logEndOffset === 1)
-    expect(virtual.events).not.toContain('standby-point-removed')
-    expect(virtual.events).toContain('log-tail-saved')
+    await stage.until(() => stage.events.includes('log-truncated-below-high-watermark'))
+    await stage.until(() => regions.logOn(4, 'orders')!.logEndOffset === 1)
+    expect(stage.events).not.toContain('standby-point-removed')
+    expect(stage.events).toContain('log-tail-saved')
 
     await regions.done(orders.send('b'))
     await regions.untilPoint()
@@ -277,7 +278,7 @@ describe('the point of a standby', () => {
     for (const value of ['b', 'c']) await regions.done(orders.send(value))
     await regions.done(regions.client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 2 }))
     regions.stage.node(4).start()
-    await regions.virtual.until(() => regions.logOn(4, 'orders')?.logStartOffset === 2)
+    await regions.stage.until(() => regions.logOn(4, 'orders')?.logStartOffset === 2)
 
     await regions.failOver()
     expect(await regions.values('orders')).toEqual(['a'])
@@ -288,11 +289,11 @@ describe('the point of a standby', () => {
     const orders = await regions.topic('orders')
     await regions.freezePoint()
     regions.setBlocked(true)
-    await regions.virtual.pass(15_000)
+    await regions.stage.pass(15_000)
     for (const value of ['a', 'b']) await regions.done(orders.send(value))
     await regions.done(regions.client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 1 }))
     regions.setBlocked(false)
-    await regions.virtual.until(() => regions.logOn(2, 'orders')?.flushedOffset === 2)
+    await regions.stage.until(() => regions.logOn(2, 'orders')?.flushedOffset === 2)
     expect(regions.logOn(2, 'orders')!.localLogStartOffset).toBe(1)
 
     await regions.failOver()
@@ -305,17 +306,17 @@ describe('the point of a standby', () => {
     const orders = await regions.topic('orders', { configs: SMALL_SEGMENTS })
     await sendKeys(regions, orders, 'a')
     await regions.freezePoint()
-    const topicId = regions.stage.imageOn(1).topicIds.get('orders')!
+    const topicId = imageOn(regions.stage, 1).topicIds.get('orders')!
     await regions.stop(4)
     regions.corrupt(4, topicId)
-    await regions.stage.startNodes(4)
+    await regions.stage.start(4)
     const read = regions
       .logOn(4, 'orders')!
       .read({ offset: 0, endOffset: 9, maxBytes: 1e6, atLeastOneBatch: true })
     await regions.done(Promise.resolve(read).catch(() => {}))
 
-    const { events } = regions.virtual
-    await regions.virtual.until(() => events.includes('damage-repaired'))
+    const { events } = regions.stage
+    await regions.stage.until(() => events.includes('damage-repaired'))
     expect(events.slice(0, events.indexOf('damage-repaired'))).toContain('standby-point-removed')
     await regions.untilPoint()
   })
@@ -324,7 +325,7 @@ describe('the point of a standby', () => {
     const regions = await Regions.start()
     const { disk } = regions.stage.node(4)
     disk.faults = { ...HEALTHY_DISK, full: true }
-    await regions.virtual.pass(5_000)
+    await regions.stage.pass(5_000)
     expect(regions.report()).toMatchObject({ obstacle: expect.stringMatching(/full|ENOSPC/) })
     expect(regions.report()!.pointAgeMs).toBeGreaterThan(4_000)
     disk.faults = HEALTHY_DISK
@@ -342,12 +343,12 @@ describe('the point of a standby', () => {
       for (; !isStopped; commits++) await client.transaction((tx) => orders.send(commits, { tx }))
     })()
 
-    await regions.virtual.until(() => commits > 0, 120_000)
+    await regions.stage.until(() => commits > 0, 120_000)
     for (let round = 0; round < 3; round++) {
       const before = commits
       expect((await regions.done(client.admin.backups.create(), 300_000)).status).toBe('complete')
       for (const id of [4, 5]) await regions.untilPoint(id)
-      await regions.virtual.until(() => commits > before + 1, 30_000)
+      await regions.stage.until(() => commits > before + 1, 30_000)
     }
     isStopped = true
     await regions.done(writer)

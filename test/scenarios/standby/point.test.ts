@@ -10,11 +10,11 @@ describe('the point of a standby', () => {
     for (const name of names) await regions.done(jobs.send(large(name)))
     await regions.freezePoint()
     jobs.work('workers', ({ value }) => done.send((value as string).trim()))
-    await regions.virtual.until(() => regions.logOn(1, 'jobs')!.logStartOffset === names.length, 20_000)
-    await regions.virtual.pass(1_000)
+    await regions.stage.until(() => regions.logOn(1, 'jobs')!.logStartOffset === names.length, 20_000)
+    await regions.stage.pass(1_000)
 
     await regions.failOver()
-    await regions.virtual.until(() => regions.logOn(4, 'done')!.logEndOffset >= names.length)
+    await regions.stage.until(() => regions.logOn(4, 'done')!.logEndOffset >= names.length)
     expect((await regions.values('done')).map(String).sort()).toEqual(names)
   })
 
@@ -23,8 +23,8 @@ describe('the point of a standby', () => {
     await regions.topic('t', { partitions: 3 })
     await regions.untilPoint()
     for (const id of [2, 3, 4]) {
-      regions.virtual.network.setLink(`node-${id}`, 'node-1', { refuseDials: true })
-      regions.virtual.network.breakChannels(`node-${id}`, 'node-1')
+      regions.stage.network.setLink(`node-${id}`, 'node-1', { refuseDials: true })
+      regions.stage.network.breakChannels(`node-${id}`, 'node-1')
     }
     await regions.untilPoint(4, 10_000)
     expect(regions.report()!.obstacle).toBeNull()
@@ -37,10 +37,10 @@ describe('the point of a standby', () => {
     const committed = regions.client.transaction((tx) => topic.send('x', { tx }))
     const log = regions.logOn(regions.leaderOf('t'), 't')!
     // The second record is the marker.
-    await regions.virtual.until(() => log.logEndOffset === 2)
+    await regions.stage.until(() => log.logEndOffset === 2)
     follower.disk.extraDelayMs = (kind) => (kind === 'sync' ? 3_600_000 : 0)
     await regions.untilPoint(4, 5_000)
-    expect(regions.virtual.events).toContain('node-sidelined')
+    expect(regions.stage.events).toContain('node-sidelined')
     await regions.done(committed)
   })
 
@@ -48,18 +48,18 @@ describe('the point of a standby', () => {
     const regions = await Regions.start({ settings: { 'controlled.shutdown.timeout.ms': 500 } })
     const topic = await regions.topic('t')
     const committed = regions.client.transaction((tx) => topic.send('x', { tx }))
-    await regions.virtual.until(() => regions.logOn(regions.leaderOf('t'), 't')!.logEndOffset === 2)
+    await regions.stage.until(() => regions.logOn(regions.leaderOf('t'), 't')!.logEndOffset === 2)
     const nodes = regions.ordinaryIds.map((id) => regions.stage.node(id))
     for (const { disk } of nodes) disk.extraDelayMs = (kind) => (kind === 'sync' ? 2_200 : 0)
-    await regions.virtual.pass(2_200)
+    await regions.stage.pass(2_200)
     for (const { disk } of nodes) disk.extraDelayMs = () => 0
     await regions.done(committed)
-    await regions.virtual.pass(2_000)
+    await regions.stage.pass(2_000)
     expect(regions.report()!.pointAgeMs).toBeGreaterThan(4_000)
     // It must not learn that it has left the ISRs, which would end the pause too.
     regions.setBlocked(true, [1])
     for (const id of [2, 3]) regions.setLink(id, { blocked: true }, 1)
     nodes[0]!.stop()
-    await regions.virtual.until(() => nodes[0]!.currentIncarnation === null, 5_000)
+    await regions.stage.until(() => nodes[0]!.currentIncarnation === null, 5_000)
   })
 })

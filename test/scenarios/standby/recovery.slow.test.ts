@@ -6,6 +6,7 @@ import { VltavaError } from '../../../src/model/errors.ts'
 import { findRunningNodes } from '../../../src/server/recovery/other-nodes.ts'
 import { recoverDirectory } from '../../../src/server/recovery/recover-directory.ts'
 import { DATA_DIR } from '../../../src/testing/simulation/simulated-cluster.ts'
+import { checksumsOn, imageOn, offlineEnvironment, recoverNode } from '../recovery/operator.ts'
 import { Regions } from './regions.ts'
 
 /** A topic whose partition i is led by node i + 1. */
@@ -19,7 +20,7 @@ async function spreadTopic(regions: Regions, name: string) {
   }))
   await regions.done(admin.reassignPartitions(moves))
   await regions.done(admin.electLeaders({ topic: name }))
-  await regions.virtual.until(() =>
+  await regions.stage.until(() =>
     [0, 1, 2].every((partition) => regions.leaderOf(name, partition) === partition + 1),
   )
   return topic
@@ -34,10 +35,10 @@ async function allValues(regions: Regions, topic: string): Promise<unknown[][]> 
 /** Cuts the standby's links one after another, and then loses the region. */
 async function loseRegionSlowly(regions: Regions, order: readonly number[]): Promise<void> {
   for (const id of order) {
-    await regions.virtual.pass(1_700)
+    await regions.stage.pass(1_700)
     regions.setBlocked(true, [id])
   }
-  await regions.virtual.pass(500)
+  await regions.stage.pass(500)
 }
 
 const ORDERS = [
@@ -52,7 +53,7 @@ describe('the recovery of a standby', () => {
     async (...order) => {
       const regions = await Regions.start()
       const ledger = await spreadTopic(regions, 'ledger')
-      const writer = regions.stage.client()
+      const writer = regions.stage.newClient()
       let isStopped = false
       for (const name of ['a', 'b', 'c'])
         void (async () => {
@@ -84,7 +85,7 @@ describe('the recovery of a standby', () => {
     'SBY-05: the same with a queue and a schedule (%i, %i, %i) -> no job is skipped, and no run is doubled',
     async (...order) => {
       const regions = await Regions.start()
-      const { virtual } = regions
+      const { stage } = regions
       const [jobs, done, ticks] = [
         await spreadTopic(regions, 'jobs'),
         await spreadTopic(regions, 'done'),
@@ -107,7 +108,7 @@ describe('the recovery of a standby', () => {
       expect(handled.size).toBeGreaterThan(100)
 
       await regions.failOver()
-      await virtual.pass(60_000)
+      await stage.pass(60_000)
       const sorted = (values: unknown[][]) => (values.flat() as number[]).sort((a, b) => a - b)
       const all = Array.from({ length: 620 }, (_, i) => i)
       expect(sorted(await allValues(regions, 'jobs'))).toEqual(all)
@@ -128,7 +129,7 @@ describe('the recovery of a standby', () => {
 
   it('versions, ids, committed offsets and revoked permissions -> they carry over', async () => {
     const regions = await Regions.start()
-    const { client, virtual } = regions
+    const { client, stage } = regions
     const accounts = client.topic('accounts', { key: text(), value: json() })
     await regions.done(accounts.create({ keyIndex: true, partitions: 1 }))
     const { version } = await regions.done(accounts.append('ada', [1], { id: 'first' }))
@@ -136,7 +137,7 @@ describe('the recovery of a standby', () => {
     const consume = () =>
       accounts.consume('billing', ({ value }) => void seen.push(value), { from: 'beginning' })
     const worker = consume()
-    await virtual.until(() => seen.length === 1)
+    await stage.until(() => seen.length === 1)
     await regions.done(worker.close())
     await regions.done(client.admin.quotas.set({ user: 'shop' }, { producer_byte_rate: 1_000_000 }))
     await regions.freezePoint()
@@ -153,15 +154,15 @@ describe('the recovery of a standby', () => {
       await regions.done(accounts.append('ada', [3], { id: 'second', ifVersion: version })),
     ).toMatchObject({ duplicate: false })
     consume()
-    await virtual.until(() => seen.length === 2)
+    await stage.until(() => seen.length === 2)
     expect(seen).toEqual([1, 3])
-    expect(regions.stage.imageOn(4).quotas.size).toBe(0)
+    expect(imageOn(regions.stage, 4).quotas.size).toBe(0)
     expect(await regions.values('later')).toEqual([])
   })
 
   it('SBY-11: a client is ahead of the recovered log -> a named error or a reload, and no record is skipped', async () => {
     const regions = await Regions.start()
-    const { client, virtual } = regions
+    const { client, stage } = regions
     const accounts = client.topic('accounts', { key: text(), value: json() })
     await regions.done(accounts.create({ keyIndex: true, partitions: 1, compact: true }))
     const orders = await regions.topic('orders')
@@ -189,10 +190,10 @@ describe('the recovery of a standby', () => {
     await regions.freezePoint()
     await regions.done(accounts.append('ada', ['lost']))
     const lost = await regions.done(accounts.append('bob', ['lost']))
-    await virtual.until(() => handled.length === 3 && read.length === 3)
+    await stage.until(() => handled.length === 3 && read.length === 3)
 
     await regions.failOver()
-    const fresh = regions.stage.client().topic('accounts', { key: text(), value: json() })
+    const fresh = regions.stage.newClient().topic('accounts', { key: text(), value: json() })
     for (const key of ['c', 'd', 'e']) await regions.done(fresh.append(key, [key]))
     await expect(regions.done(accounts.get('bob', { after: lost.token }))).rejects.toMatchObject({
       code: 'TOKEN_TRUNCATED',
@@ -207,85 +208,85 @@ describe('the recovery of a standby', () => {
     await regions.done(client.transaction((tx) => orders.send('next', { tx })))
     expect(await regions.values('orders')).toEqual(['next'])
     expect(await regions.done(reader)).toMatchObject({ code: 'LOG_TRUNCATED' })
-    await virtual.until(() => table.has('e'))
+    await stage.until(() => table.has('e'))
     expect(Object.fromEntries(table.entries())).toEqual({ ada: 'kept', c: 'c', d: 'd', e: 'e' })
-    await virtual.until(() => handled.includes('e') || workerError !== null, 60_000)
+    await stage.until(() => handled.includes('e') || workerError !== null, 60_000)
     expect(workerError).toBeNull()
     expect(handled.slice(-3)).toEqual(['c', 'd', 'e'])
   })
 
   it('SBY-11: a worker sees the shorter log before its coordinator has removed it -> it goes on at the committed offset', async () => {
     const regions = await Regions.start()
-    const { stage, virtual } = regions
+    const { stage } = regions
     const orders = await regions.topic('orders')
     const handled: unknown[] = []
     const worker = orders.consume('billing', ({ value }) => void handled.push(value), { from: 'beginning' })
     await regions.done(orders.waitForGroup('billing', await regions.done(orders.send('kept'))))
     await regions.freezePoint()
     await regions.done(orders.send('lost'))
-    await virtual.until(() => handled.length === 2)
+    await stage.until(() => handled.length === 2)
     stage.kill(1, 2, 3, 4)
-    await stage.recover(4)
+    await recoverNode(stage, 4)
     const loading = vi.spyOn(GroupCoordinator.prototype, 'heartbeat').mockImplementation(() => {
       throw new VltavaError('COORDINATOR_LOAD_IN_PROGRESS')
     })
     onTestFinished(() => loading.mockRestore())
-    await stage.startNodes(4)
+    await stage.start(4)
     await regions.done(orders.send('new'))
-    await virtual.pass(10_000)
+    await stage.pass(10_000)
     loading.mockRestore()
 
-    await virtual.until(() => handled.length === 3)
+    await stage.until(() => handled.length === 3)
     expect(handled).toEqual(['kept', 'lost', 'new'])
     await regions.done(worker.close())
   })
 
   it('the old addresses drop packets -> new clients start, and a worker outlives a restart of the recovered node', async () => {
     const regions = await Regions.start()
-    const { stage, virtual } = regions
+    const { stage } = regions
     await regions.topic('orders')
     await regions.untilPoint()
     await regions.failOver()
-    const clients = Array.from({ length: 6 }, () => virtual.cluster.client())
+    const clients = Array.from({ length: 6 }, () => stage.cluster.client())
     for (const { name } of clients)
       for (const id of regions.ordinaryIds)
-        virtual.network.setLink(name, stage.node(id).name, { blocked: true })
+        stage.network.setLink(name, stage.node(id).name, { blocked: true })
     const topics = clients.map(({ client }) => client.topic('orders', { value: json() }))
     await regions.done(Promise.all(topics.map((topic) => topic.send('before'))))
 
     const seen: unknown[] = []
     topics[0]!.consume('billing', ({ value }) => void seen.push(value), { from: 'beginning' })
-    await virtual.until(() => seen.length === 6)
+    await stage.until(() => seen.length === 6)
     stage.kill(4)
-    await virtual.pass(10_000)
-    await stage.startNodes(4)
-    await virtual.pass(60_000)
+    await stage.pass(10_000)
+    await stage.start(4)
+    await stage.pass(60_000)
     await regions.done(topics[1]!.send('after'))
-    await virtual.until(() => seen.includes('after'))
+    await stage.until(() => seen.includes('after'))
     const { members } = await regions.done(clients[1]!.client.admin.groups.describe('billing'))
     expect(members).toHaveLength(1)
   })
 
   it('SBY-09: it is recovered while the link is cut -> the old nodes exit once it heals, and a client that has moved stays away', async () => {
     const regions = await Regions.start()
-    const { stage, virtual, client } = regions
+    const { stage, client } = regions
     const orders = await regions.topic('orders')
     await regions.untilPoint()
     regions.setBlocked(true)
-    await virtual.pass(120_000)
+    await stage.pass(120_000)
     stage.kill(4)
-    await stage.recover(4)
-    await stage.startNodes(4)
+    await recoverNode(stage, 4)
+    await stage.start(4)
     await regions.done(orders.send('old region'))
 
-    const { name, client: moved } = virtual.cluster.client({ options: { bootstrapTimeoutMs: 60_000 } })
+    const { name, client: moved } = stage.cluster.client({ options: { bootstrapTimeoutMs: 60_000 } })
     const setReach = (ids: readonly number[]) => {
-      for (const { id, name: node } of virtual.cluster.nodes)
+      for (const { id, name: node } of stage.nodes)
         for (const [a, b] of [
           [name, node],
           [node, name],
         ])
-          virtual.network.setLink(a!, b!, { blocked: !ids.includes(id) })
+          stage.network.setLink(a!, b!, { blocked: !ids.includes(id) })
     }
     const ownOrders = moved.topic('orders', { value: json() })
     setReach([4])
@@ -301,28 +302,28 @@ describe('the recovery of a standby', () => {
       'rejected',
       'rejected',
     ])
-    expect([...stage.imageOn(1).topicIds.keys()]).toEqual(['orders'])
+    expect([...imageOn(stage, 1).topicIds.keys()]).toEqual(['orders'])
     expect(regions.logOn(1, 'orders')!.logEndOffset).toBe(1)
 
     regions.setBlocked(false)
-    await virtual.until(() => virtual.failures.length === 3)
-    for (const failure of virtual.failures.splice(0)) expect(failure).toContain('--join')
+    await stage.until(() => stage.failures.length === 3)
+    for (const failure of stage.failures.splice(0)) expect(failure).toContain('--join')
     await regions.done(client.close())
   })
 
   it('SBY-10: a node of its cluster responds -> the recovery is refused, and no file changes', async () => {
     const regions = await Regions.start()
-    const { stage, virtual } = regions
+    const { stage } = regions
     stage.kill(1, 3, 4)
-    const before = await stage.files(4)
-    const { clock, log } = stage.environment(4)
-    const transport = virtual.network.endpoint({ name: 'operator', clock })
+    const before = await checksumsOn(stage, 4)
+    const { clock, log } = offlineEnvironment(stage, 4)
+    const transport = stage.network.endpoint({ name: 'operator', clock })
     const options = { findRunningNodes: findRunningNodes.bind(null, { transport, clock, log }) }
 
-    expect((await stage.recover(4, { ...options, apply: false })).standby!.runningNodes).toEqual([2])
-    expect(await stage.files(4)).toEqual(before)
-    await expect(stage.recover(4, options)).rejects.toThrow(/Node 2 still responds.*--force/)
-    await stage.startNodes(1, 3, 4)
+    expect((await recoverNode(stage, 4, { ...options, apply: false })).standby!.runningNodes).toEqual([2])
+    expect(await checksumsOn(stage, 4)).toEqual(before)
+    await expect(recoverNode(stage, 4, options)).rejects.toThrow(/Node 2 still responds.*--force/)
+    await stage.start(1, 3, 4)
     await regions.untilPoint()
   })
 
@@ -334,12 +335,12 @@ describe('the recovery of a standby', () => {
     await regions.done(orders.send('a'))
     stage.kill(3)
     await regions.done(client.admin.standbys.add({ nodeId: 4 }))
-    await stage.startNodes(4)
-    await regions.virtual.pass(10_000)
+    await stage.start(4)
+    await regions.stage.pass(10_000)
     stage.kill(1, 2, 4)
 
-    await expect(stage.recover(4)).rejects.toThrow(/no consistent point.*--latest/)
-    await expect(stage.recover(4, { keptBrokers: [1] })).rejects.toThrow('Leave out --keep-brokers')
+    await expect(recoverNode(stage, 4)).rejects.toThrow(/no consistent point.*--latest/)
+    await expect(recoverNode(stage, 4, { keptBrokers: [1] })).rejects.toThrow('Leave out --keep-brokers')
     const report = await regions.failOver({ latest: true })
     expect(report.standby!.pointAtMs).toBeNull()
     expect(await regions.values('orders')).toEqual(['a'])
@@ -351,7 +352,7 @@ describe('the recovery of a standby', () => {
       if (/disk #\d+ (rename|remove|truncate)/.test(line)) onDiskChange()
     }
     const regions = await Regions.start({ ordinary: 1, onTrace })
-    const { client, stage, virtual } = regions
+    const { client, stage } = regions
     const [orders, payments] = [await regions.topic('orders'), await regions.topic('payments')]
     const hasWritten = deferred<void>()
     const mayCommit = deferred<void>()
@@ -376,21 +377,21 @@ describe('the recovery of a standby', () => {
       const rollBack = node.disk.snapshot()
       let changes = 0
       onDiskChange = () => void changes++
-      const environment = stage.environment(2)
+      const environment = offlineEnvironment(stage, 2)
       recoverDirectory(environment, { path: DATA_DIR, apply: true }).then(
         () => (isDone = true),
-        (error: unknown) => virtual.failures.push(String(error)),
+        (error: unknown) => stage.failures.push(String(error)),
       )
-      await virtual.until(() => isDone || changes > steps)
+      await stage.until(() => isDone || changes > steps)
       environment.clock.halt()
       node.losePower()
       node.start()
-      await virtual.pass(1_000)
+      await stage.pass(1_000)
       if (!node.isReady) {
-        for (const failure of virtual.failures.splice(0)) expect(failure).toContain('was interrupted')
+        for (const failure of stage.failures.splice(0)) expect(failure).toContain('was interrupted')
         stage.kill(2)
-        await stage.recover(2)
-        await stage.startNodes(2)
+        await recoverNode(stage, 2)
+        await stage.start(2)
       }
       const offsets = async (topic: string) =>
         (await regions.records(topic)).map(({ offset, value }) => `${offset} ${String(value)}`)
@@ -399,7 +400,7 @@ describe('the recovery of a standby', () => {
         ['1 kept'],
       ])
       expect(['orders', 'payments'].map((topic) => regions.logOn(2, topic)!.logEndOffset)).toEqual([3, 3])
-      expect(stage.imageOn(2).recovery!.pointEpoch).toBeDefined()
+      expect(imageOn(stage, 2).recovery!.pointEpoch).toBeDefined()
       stage.kill(2)
       rollBack()
     }

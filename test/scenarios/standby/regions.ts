@@ -1,18 +1,18 @@
 // A cluster on virtual time whose last nodes are standbys in another region.
-import { expect, onTestFinished } from 'vitest'
+
+import { expect } from 'vitest'
 import { json, text } from '../../../src/client/browser.ts'
 import type { Client } from '../../../src/client/client.ts'
 import type { PartitionLog } from '../../../src/io/storage/partition-log/partition-log.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
 import type { StandbyStatus } from '../../../src/model/standby/standby-status.ts'
+import type { RecoverOptions } from '../../../src/server/recovery/recover-directory.ts'
 import type { NetworkLinkState } from '../../../src/testing/network/network-context.ts'
 import { DATA_DIR, PORT } from '../../../src/testing/simulation/simulated-cluster.ts'
-import { FEW_INTERNAL_PARTITIONS, Stage } from '../recovery/stage.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
+import { Stage, type StageOptions } from '../../support/stage.ts'
+import { FEW_INTERNAL_PARTITIONS, imageOn, recoverNode } from '../recovery/operator.ts'
 
-type ClusterOptions = Partial<ConstructorParameters<typeof VirtualCluster>[0]>
-
-interface RegionsOptions extends Omit<ClusterOptions, 'nodes' | 'voters'> {
+interface RegionsOptions extends Omit<StageOptions, 'nodes' | 'voters'> {
   /** Default 3. */
   readonly ordinary?: number
   /** Default 1. */
@@ -38,19 +38,17 @@ export const large = (value: string): string => value.padEnd(5_000)
 
 export class Regions {
   readonly stage: Stage
-  readonly virtual: VirtualCluster
   readonly ordinaryIds: readonly number[]
   /** The first one. */
   readonly standbyId: number
   /** It runs among the ordinary nodes, and knows all addresses. */
   readonly client: Client
 
-  private constructor(virtual: VirtualCluster, ordinary: number) {
-    this.virtual = virtual
-    this.stage = new Stage(virtual)
+  private constructor(stage: Stage, ordinary: number) {
+    this.stage = stage
     this.ordinaryIds = Array.from({ length: ordinary }, (_, i) => i + 1)
     this.standbyId = ordinary + 1
-    this.client = this.stage.client()
+    this.client = this.stage.newClient()
   }
 
   static async start({ ordinary = 3, standbys = 1, startsStandbys = true, ...options }: RegionsOptions = {}) {
@@ -59,33 +57,32 @@ export class Regions {
       'standby.point.interval.ms': POINT_INTERVAL_MS,
       ...options.settings,
     }
-    const virtual = new VirtualCluster({
+    const stage = new Stage({
       seed: 1,
       ...options,
       nodes: ordinary + standbys,
       voters: ordinary,
       settings,
     })
-    const regions = new Regions(virtual, ordinary)
-    onTestFinished(() => expect(virtual.failures).toEqual([]))
-    for (const node of virtual.cluster.nodes) {
+    const regions = new Regions(stage, ordinary)
+    for (const node of stage.nodes) {
       node.settings = { 'broker.rack': node.id > ordinary ? 'far' : 'near' }
       if (node.id > ordinary) regions.setPeers(node.id, [...regions.ordinaryIds, node.id])
       for (const id of node.id > ordinary ? regions.ordinaryIds : [])
         regions.setLink(id, { latency: { minMs: 50, meanMs: 51 } }, node.id)
     }
-    await regions.stage.startNodes(...regions.ordinaryIds)
+    await regions.stage.start(...regions.ordinaryIds)
     for (let id = ordinary + 1; startsStandbys && id <= ordinary + standbys; id++)
       await regions.addStandby(id)
     return regions
   }
 
   sleep(delayMs: number): Promise<void> {
-    return new Promise((resolve) => this.virtual.cluster.clients[0]!.clock.setTimer(delayMs, resolve))
+    return new Promise((resolve) => this.stage.cluster.clients[0]!.clock.setTimer(delayMs, resolve))
   }
 
   done<T>(work: Promise<T>, limitMs = 60_000): Promise<T> {
-    return this.virtual.done(work, limitMs)
+    return this.stage.done(work, limitMs)
   }
 
   setPeers(nodeId: number, ids: readonly number[]): void {
@@ -100,7 +97,7 @@ export class Regions {
 
   async addStandby(nodeId = this.standbyId): Promise<void> {
     await this.done(this.client.admin.standbys.add({ nodeId }))
-    await this.stage.startNodes(nodeId)
+    await this.stage.start(nodeId)
     await this.untilPoint(nodeId)
   }
 
@@ -111,12 +108,12 @@ export class Regions {
 
   /** Waits for a point that has everything acknowledged so far. */
   async untilPoint(nodeId = this.standbyId, limitMs = 60_000): Promise<void> {
-    const { kernel } = this.virtual
+    const { kernel } = this.stage
     const sinceMs = kernel.nowMs
     const isLater = (): boolean => (this.report(nodeId)?.pointAgeMs ?? Infinity) < kernel.nowMs - sinceMs
-    await this.virtual.until(isLater, limitMs).catch((error: Error) => {
+    await this.stage.until(isLater, limitMs).catch((error: Error) => {
       throw new Error(
-        `${error.message}: ${JSON.stringify(this.report(nodeId))} ${this.virtual.failures.join()}`,
+        `${error.message}: ${JSON.stringify(this.report(nodeId))} ${this.stage.failures.join()}`,
       )
     })
   }
@@ -135,8 +132,8 @@ export class Regions {
 
   setLink(id: number, change: Partial<NetworkLinkState>, standbyId = this.standbyId): void {
     const [a, b] = [this.stage.node(id).name, this.stage.node(standbyId).name]
-    this.virtual.network.setLink(a, b, change)
-    this.virtual.network.setLink(b, a, change)
+    this.stage.network.setLink(a, b, change)
+    this.stage.network.setLink(b, a, change)
   }
 
   /** Between the standby and these nodes. */
@@ -146,7 +143,7 @@ export class Regions {
 
   /** A client that reaches only these nodes at first. */
   clientOf(...bootstrapNodes: number[]): Client {
-    return this.virtual.cluster.client({ bootstrapNodes }).client
+    return this.stage.newClient({ bootstrapNodes })
   }
 
   async topic(name: string, options: { partitions?: number; configs?: Record<string, string> } = {}) {
@@ -160,7 +157,8 @@ export class Regions {
   }
 
   leaderOf(topic: string, partition = 0): number {
-    const { topics, topicIds } = this.stage.imageOn(
+    const { topics, topicIds } = imageOn(
+      this.stage,
       this.ordinaryIds.find((id) => this.stage.node(id).isReady)!,
     )
     return topics.get(topicIds.get(topic)!)!.partitions[partition]!.leader!
@@ -168,12 +166,12 @@ export class Regions {
 
   untilCopied(topic: string, partition = 0): Promise<number> {
     const endOn = (id: number): number | undefined => this.logOn(id, topic, partition)?.flushedOffset
-    return this.virtual.until(() => endOn(this.standbyId) === endOn(this.leaderOf(topic, partition)))
+    return this.stage.until(() => endOn(this.standbyId) === endOn(this.leaderOf(topic, partition)))
   }
 
   /** The partitions, as `topic/partition`, of which the standby lacks records that their leader has. */
   uncopied(standbyId = this.standbyId): string[] {
-    const { topics } = this.stage.imageOn(standbyId)
+    const { topics } = imageOn(this.stage, standbyId)
     return [...topics.values()].flatMap(({ name, partitions }) =>
       partitions.flatMap(({ partition, leader }) => {
         const [own, leaders] = [standbyId, leader!].map((id) => this.logOn(id, name, partition)?.logEndOffset)
@@ -198,20 +196,20 @@ export class Regions {
   async stop(nodeId: number): Promise<void> {
     const node = this.stage.node(nodeId)
     node.stop()
-    await this.virtual.until(() => node.currentIncarnation === null)
+    await this.stage.until(() => node.currentIncarnation === null)
   }
 
   /** Loses the ordinary nodes, recovers the standby and starts it. */
-  async failOver(options: Parameters<Stage['recover']>[1] = {}) {
+  async failOver(options: Partial<RecoverOptions> = {}) {
     this.stage.kill(...this.ordinaryIds, this.standbyId)
-    const report = await this.stage.recover(this.standbyId, options)
-    await this.stage.startNodes(this.standbyId)
+    const report = await recoverNode(this.stage, this.standbyId, options)
+    await this.stage.start(this.standbyId)
     return report
   }
 
   /** The committed records of a partition, by a new client. */
   async records(topic: string, partition = 0) {
-    const client = this.stage.client()
+    const client = this.stage.newClient()
     const found: { offset: number; key: string | null; value: unknown }[] = []
     const records = client
       .topic(topic, { key: text(), value: json() })

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { json } from '../../../src/client/browser.ts'
+import { checksumsOn, imageOn, recoverNode } from '../recovery/operator.ts'
 import { Regions } from './regions.ts'
 
 /** The record `lost` is only on the old nodes, which are down. The first standby is recovered, and has taken `new`. */
@@ -10,11 +11,11 @@ async function failedOver(options: Parameters<typeof Regions.start>[0] = {}) {
   await regions.untilPoint()
   regions.setBlocked(true)
   await regions.done(orders.send('lost'))
-  regions.stage.kill(...regions.virtual.cluster.nodes.map(({ id }) => id))
+  regions.stage.kill(...regions.stage.nodes.map(({ id }) => id))
   const { recoveryId } = await regions.failOver()
   regions.setBlocked(false)
   await send(regions, regions.standbyId, 'new')
-  return { regions, stage: regions.stage, virtual: regions.virtual, recoveryId }
+  return { regions, stage: regions.stage, recoveryId }
 }
 
 function send(regions: Regions, via: number, value: string): Promise<unknown> {
@@ -26,70 +27,70 @@ async function addStandbys(regions: Regions, via: number, ids: readonly number[]
 }
 
 async function startAsStandbys(regions: Regions, ids: readonly number[]): Promise<void> {
-  await regions.stage.startNodes(...ids)
+  await regions.stage.start(...ids)
   for (const id of ids) await regions.untilPoint(id)
 }
 
 /** Resolves to the messages with which the nodes have exited. */
-async function exits({ virtual }: Regions, count: number): Promise<string[]> {
-  await virtual.until(() => virtual.failures.length === count)
-  return virtual.failures.splice(0)
+async function exits({ stage }: Regions, count: number): Promise<string[]> {
+  await stage.until(() => stage.failures.length === count)
+  return stage.failures.splice(0)
 }
 
 describe('a starting cluster with a standby', () => {
   it.each([1, 3])(
     '%i old nodes boot after the recovery -> none elects a controller, and the message leads back',
     async (ordinary) => {
-      const { regions, stage, virtual } = await failedOver({ ordinary })
-      const eventCount = virtual.events.length
+      const { regions, stage } = await failedOver({ ordinary })
+      const eventCount = stage.events.length
       for (const id of regions.ordinaryIds) stage.node(id).start()
       const messages = await exits(regions, ordinary)
       for (const id of regions.ordinaryIds) expect(messages.join()).toContain(`\`vltava standby add ${id}\``)
-      expect(
-        virtual.events.slice(eventCount).filter((event) => /raft|controller|broker/.test(event)),
-      ).toEqual([])
-      expect(Object.keys(await stage.files(1)).filter((path) => path.includes('.before-'))).toEqual([])
+      expect(stage.events.slice(eventCount).filter((event) => /raft|controller|broker/.test(event))).toEqual(
+        [],
+      )
+      expect(Object.keys(await checksumsOn(stage, 1)).filter((path) => path.includes('.before-'))).toEqual([])
     },
   )
 
   it('the standby drops all packets -> the start waits for it for two seconds', async () => {
     const regions = await Regions.start({ ordinary: 1 })
-    const { stage, virtual } = regions
+    const { stage } = regions
     regions.setBlocked(true)
     stage.kill(1)
     stage.node(1).start()
-    await virtual.until(() => stage.node(1).server !== null, 2_500)
-    await virtual.until(() => stage.node(1).isReady)
+    await stage.until(() => stage.node(1).server !== null, 2_500)
+    await stage.until(() => stage.node(1).isReady)
   })
 
   it('a recovered copy of the standby runs on another port, and dials in -> the cluster starts as usual', async () => {
     const regions = await Regions.start({ ordinary: 1 })
-    const { stage, virtual } = regions
+    const { stage } = regions
     stage.kill(1, 2)
-    await stage.recover(2)
+    await recoverNode(stage, 2)
     stage.node(2).settings = {
       ...stage.node(2).settings,
       'listener.port': 7201,
       'advertised.url': 'ws://node-2:7201',
     }
-    await stage.startNodes(2, 1)
-    await virtual.pass(10_000)
-    expect([stage.node(1).isReady, stage.imageOn(1).recovery]).toEqual([true, undefined])
+    await stage.start(2, 1)
+    await stage.pass(10_000)
+    expect([stage.node(1).isReady, imageOn(stage, 1).recovery]).toEqual([true, undefined])
   })
 })
 
 describe('an old node whose disk is from before its standby', () => {
   it('the recovered node dials it -> its health says so, and the remedy brings it back', async () => {
     const regions = await Regions.start({ ordinary: 1, startsStandbys: false })
-    const { stage, virtual } = regions
+    const { stage } = regions
     await regions.done((await regions.topic('orders')).send('a'))
     const restore = stage.node(1).disk.snapshot()
     await regions.addStandby()
     await regions.failOver()
     restore()
     await addStandbys(regions, 2, [1])
-    await stage.startNodes(1)
-    await virtual.pass(5_000)
+    await stage.start(1)
+    await stage.pass(5_000)
     const { problems } = await regions.done(regions.clientOf(1).admin.cluster.health())
     expect(problems).toMatchObject([
       { code: 'metadata-conflict', advice: expect.stringContaining('Add node 2') },
@@ -105,16 +106,16 @@ describe('an old node whose disk is from before its standby', () => {
 
 describe('old nodes with empty disks and their old list of voters', () => {
   it.each([0, 2_000])('they start %i ms apart -> they found no cluster, and say why', async (gapMs) => {
-    const { regions, stage, virtual } = await failedOver()
+    const { regions, stage } = await failedOver()
     await addStandbys(regions, 4, [1, 2, 3])
     for (const id of [1, 2, 3]) {
       stage.node(id).wipeDisk()
       stage.node(id).start()
-      await virtual.pass(gapMs)
+      await stage.pass(gapMs)
     }
-    await virtual.pass(5_000)
+    await stage.pass(5_000)
     expect([1, 2, 3].map((id) => stage.node(id).server!.directory.clusterId)).toEqual([null, null, null])
-    expect(virtual.events).toContain('cluster-exists')
+    expect(stage.events).toContain('cluster-exists')
   })
 })
 
@@ -131,12 +132,12 @@ describe('old nodes that the recovered cluster lists as standbys', () => {
       await startAsStandbys(regions, ids)
 
       stage.kill(...ids, standbyId)
-      const { recoveryId } = await stage.recover(1)
-      await stage.startNodes(1)
+      const { recoveryId } = await recoverNode(stage, 1)
+      await stage.start(1)
       const others = [...ids.slice(1), standbyId]
       await addStandbys(regions, 1, [standbyId])
       await startAsStandbys(regions, others)
-      for (const id of others) expect(stage.imageOn(id).recovery!.recoveryId).toBe(recoveryId)
+      for (const id of others) expect(imageOn(stage, id).recovery!.recoveryId).toBe(recoveryId)
       expect(await regions.values('orders')).toEqual(['kept', 'new', 'while they restart'])
     },
   )
@@ -149,7 +150,7 @@ describe('old nodes that the recovered cluster lists as standbys', () => {
     stage.kill(4)
     for (const id of [1, 2, 3]) stage.node(id).start()
     await exits(regions, 3)
-    await stage.startNodes(4)
+    await stage.start(4)
     await startAsStandbys(regions, [1, 2, 3])
   })
 
@@ -160,8 +161,8 @@ describe('old nodes that the recovered cluster lists as standbys', () => {
     await regions.untilPoint()
     regions.setBlocked(true)
     stage.kill(4)
-    await stage.recover(4)
-    await stage.startNodes(4)
+    await recoverNode(stage, 4)
+    await stage.start(4)
     await addStandbys(regions, 4, [1, 2, 3])
     regions.setBlocked(false)
     await exits(regions, 3)
@@ -171,18 +172,18 @@ describe('old nodes that the recovered cluster lists as standbys', () => {
   it('another old standby starts as it is -> it rejoins without a command', async () => {
     const { regions, stage, recoveryId } = await failedOver({ standbys: 2 })
     await startAsStandbys(regions, [5])
-    expect(stage.imageOn(5).recovery!.recoveryId).toBe(recoveryId)
+    expect(imageOn(stage, 5).recovery!.recoveryId).toBe(recoveryId)
   })
 
   it('the power fails again and again during the rejoin -> it completes, and the old metadata is kept once', async () => {
-    const { regions, stage, virtual, recoveryId } = await failedOver({ ordinary: 1 })
+    const { regions, stage, recoveryId } = await failedOver({ ordinary: 1 })
     await addStandbys(regions, 2, [1])
     const node = stage.node(1)
     const has = (name: string) => (): boolean => node.disk.fileSystem.peekNames('/data').includes(name)
-    const hasRejoined = (): boolean => virtual.events.includes('rejoined-as-standby')
+    const hasRejoined = (): boolean => stage.events.includes('rejoined-as-standby')
     for (const isDue of [has('superseded'), has(`metadata.before-${recoveryId}`), hasRejoined]) {
       node.start()
-      await virtual.until(isDue)
+      await stage.until(isDue)
       node.losePower()
     }
     await startAsStandbys(regions, [1])

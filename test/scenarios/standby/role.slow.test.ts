@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { text } from '../../../src/client/browser.ts'
 import { HEALTHY_DISK } from '../../../src/testing/simulation/simulated-disk.ts'
+import { electAll, imageOn, replaceDisks } from '../recovery/operator.ts'
 import { large, Regions } from './regions.ts'
 
 describe('the role of a standby', () => {
@@ -8,10 +9,11 @@ describe('the role of a standby', () => {
     'SBY-01: topics and partitions appear in every way while it is %s -> it copies them all',
     async (state) => {
       const regions = await Regions.start({ startsStandbys: false })
-      const { client, stage, virtual } = regions
+      const { client, stage } = regions
       const earlier = await regions.topic('earlier')
       await regions.done(earlier.send('a'))
-      const epochs = () => stage.imageOn(1).topics.get(stage.imageOn(1).topicIds.get('earlier')!)!.partitions
+      const epochs = () =>
+        imageOn(stage, 1).topics.get(imageOn(stage, 1).topicIds.get('earlier')!)!.partitions
       const before = epochs()
       await regions.addStandby()
       expect(epochs()).toBe(before)
@@ -24,14 +26,14 @@ describe('the role of a standby', () => {
       await regions.done(client.transaction((tx) => earlier.send('d', { tx })))
       const fail = () => Promise.reject(new Error('no'))
       const worker = earlier.work('workers', fail, { retry: { attempts: 1 } })
-      await virtual.until(() => (regions.logOn(1, 'dlq.earlier.workers')?.logEndOffset ?? 0) > 0)
+      await stage.until(() => (regions.logOn(1, 'dlq.earlier.workers')?.logEndOffset ?? 0) > 0)
       await regions.done(worker.close())
-      if (state === 'down') await stage.startNodes(4)
+      if (state === 'down') await stage.start(4)
 
       await regions.untilPoint()
-      await virtual.until(() => regions.uncopied().length === 0)
+      await stage.until(() => regions.uncopied().length === 0)
       const internal = ['__consumer_offsets', '__transaction_state', '__vltava_timers']
-      const names = [...stage.imageOn(4).topicIds.keys()]
+      const names = [...imageOn(stage, 4).topicIds.keys()]
       expect(names).toEqual(expect.arrayContaining([...internal, 'earlier', 'later', 'dlq.earlier.workers']))
     },
   )
@@ -43,19 +45,19 @@ describe('the role of a standby', () => {
     await regions.untilPoint()
     const partition = [0, 1, 2].find((index) => regions.leaderOf('single', index) === 3)
     regions.stage.kill(3)
-    await regions.virtual.pass(20_000)
+    await regions.stage.pass(20_000)
     const status = await regions.status()
     expect(status.pointAgeMs).toBeGreaterThan(19_000)
     expect(status.obstacle).toContain(`Partition ${partition} of single has no leader`)
 
-    await regions.stage.startNodes(3)
+    await regions.stage.start(3)
     await regions.untilPoint()
     expect(regions.report()!.obstacle).toBeNull()
   })
 
   it('SBY-02: drains, balances, elections and a new disk -> it never leads, votes or joins an ISR', async () => {
     const regions = await Regions.start()
-    const { stage, virtual } = regions
+    const { stage } = regions
     const { admin } = regions.client
     const configs = { 'unclean.leader.election.enable': 'true' }
     await regions.done(admin.createTopic({ name: 'orders', partitions: 3, replicationFactor: 1, configs }))
@@ -72,13 +74,13 @@ describe('the role of a standby', () => {
     await regions.done(admin.brokers.uncordon({ broker: 2 }))
     await regions.done(admin.cluster.balance())
     stage.kill(4)
-    await stage.replace(4)
+    await replaceDisks(stage, 4)
     await regions.untilPoint()
     stage.kill(3)
-    await virtual.pass(15_000)
-    await stage.electAll()
+    await stage.pass(15_000)
+    await electAll(stage)
 
-    const { voters, topics } = stage.imageOn(1)
+    const { voters, topics } = imageOn(stage, 1)
     expect(voters.map(({ nodeId }) => nodeId)).toEqual([1, 2, 3])
     const partitions = [...topics.values()].flatMap((topic) => topic.partitions)
     expect(partitions.filter(({ leader }) => leader === null)).toHaveLength(1)
@@ -89,19 +91,19 @@ describe('the role of a standby', () => {
     'SBY-03: %s -> writes, transactions, deletions and new topics take as long as without it',
     async (fault) => {
       const measure = async (regions: Regions): Promise<number> => {
-        const { client, virtual } = regions
+        const { client, stage } = regions
         let slowestMs = 0
         const timed = async (work: Promise<unknown>): Promise<void> => {
-          const startMs = virtual.kernel.nowMs
+          const startMs = stage.nowMs
           await regions.done(work)
-          slowestMs = Math.max(slowestMs, virtual.kernel.nowMs - startMs)
+          slowestMs = Math.max(slowestMs, stage.nowMs - startMs)
         }
         const orders = client.topic('orders', { value: text() })
         for (let i = 0; i < 40; i++) {
           await timed(orders.send('a'.repeat(200_000)))
           await timed(client.transaction((tx) => orders.send('b', { tx })))
           if (i % 10 === 0) await timed(client.admin.createTopic({ name: `topic-${i}`, partitions: 1 }))
-          await virtual.pass(250)
+          await stage.pass(250)
         }
         await timed(client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 'end' }))
         return slowestMs
@@ -141,9 +143,9 @@ describe('the role of a standby', () => {
     const orders = await regions.topic('orders')
     const timeToCopy = async (copy: () => Promise<void>): Promise<number> => {
       for (let i = 0; i < 60; i++) await regions.done(orders.send(large('a')))
-      const startMs = regions.virtual.kernel.nowMs
+      const startMs = regions.stage.nowMs
       await copy()
-      return regions.virtual.kernel.nowMs - startMs
+      return regions.stage.nowMs - startMs
     }
     expect(await timeToCopy(() => regions.addStandby())).toBeGreaterThan(10_000)
     expect(await timeToCopy(() => regions.untilPoint())).toBeLessThan(2_000)
@@ -151,23 +153,23 @@ describe('the role of a standby', () => {
 
   it('a removed standby returns -> it stays out until it is added again with an empty disk', async () => {
     const regions = await Regions.start()
-    const { stage, virtual } = regions
+    const { stage } = regions
     const { standbys } = regions.client.admin
     await expect(regions.done(standbys.remove({ nodeId: 4 }))).rejects.toThrow('Stop it first')
     stage.kill(4)
-    await virtual.pass(10_000)
+    await stage.pass(10_000)
     await regions.done(standbys.remove({ nodeId: 4 }))
     stage.node(4).start()
-    await virtual.pass(20_000)
-    expect([...stage.imageOn(1).brokers.keys()].sort((a, b) => a - b)).toEqual([1, 2, 3])
-    expect(stage.imageOn(1).voters).toHaveLength(3)
+    await stage.pass(20_000)
+    expect([...imageOn(stage, 1).brokers.keys()].sort((a, b) => a - b)).toEqual([1, 2, 3])
+    expect(imageOn(stage, 1).voters).toHaveLength(3)
 
     await regions.done(standbys.add({ nodeId: 4 }))
-    await virtual.pass(20_000)
-    expect(stage.imageOn(1).brokers.has(4)).toBe(false)
+    await stage.pass(20_000)
+    expect(imageOn(stage, 1).brokers.has(4)).toBe(false)
     stage.kill(4)
     stage.node(4).wipeDisk()
-    await stage.startNodes(4)
+    await stage.start(4)
     await regions.untilPoint()
   })
 
@@ -175,8 +177,8 @@ describe('the role of a standby', () => {
     const regions = await Regions.start({ startsStandbys: false })
     regions.stage.node(4).settings = {}
     await regions.done(regions.client.admin.standbys.add({ nodeId: 4 }))
-    await regions.stage.startNodes(4)
-    await regions.virtual.pass(3_000)
+    await regions.stage.start(4)
+    await regions.stage.pass(3_000)
     expect(await regions.status()).toMatchObject({
       pointAgeMs: null,
       obstacle: expect.stringContaining('--peers'),
@@ -189,12 +191,12 @@ describe('the role of a standby', () => {
     const values = ['a', 'b', 'c', 'd', 'e'].map(large)
     for (const value of values) await regions.done(orders.send(value))
     await regions.untilPoint()
-    const topicId = regions.stage.imageOn(1).topicIds.get('orders')!
+    const topicId = imageOn(regions.stage, 1).topicIds.get('orders')!
     await regions.stop(1)
     regions.corrupt(1, topicId)
-    await regions.stage.startNodes(1)
+    await regions.stage.start(1)
 
     expect(await regions.values('orders')).toEqual(values)
-    expect(regions.virtual.events).toContain('damage-repaired')
+    expect(regions.stage.events).toContain('damage-repaired')
   })
 })

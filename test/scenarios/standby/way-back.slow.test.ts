@@ -2,6 +2,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { Peers } from '../../../src/broker/cluster/peers.ts'
 import { json } from '../../../src/client/browser.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
+import { electAll, imageOn, joinNode, recoverNode, replaceDisks } from '../recovery/operator.ts'
 import { Regions } from './regions.ts'
 
 async function bytesOn(regions: Regions, nodeId: number, topic: string, partition: number): Promise<string> {
@@ -17,8 +18,8 @@ async function bytesOn(regions: Regions, nodeId: number, topic: string, partitio
 
 async function expectEqualCopies(regions: Regions, ids: readonly number[]): Promise<void> {
   const [first, ...others] = ids
-  await regions.virtual.until(() => others.every((id) => regions.uncopied(id).length === 0))
-  for (const { name, partitions } of regions.stage.imageOn(first!).topics.values())
+  await regions.stage.until(() => others.every((id) => regions.uncopied(id).length === 0))
+  for (const { name, partitions } of imageOn(regions.stage, first!).topics.values())
     for (const { partition } of partitions)
       for (const id of others)
         expect(await bytesOn(regions, id, name, partition), `${name}/${partition} on ${id}`).toBe(
@@ -31,11 +32,11 @@ describe('the way back', () => {
     const regions = await Regions.start()
     const { stage } = regions
     const orders = await regions.topic('orders')
-    await regions.done(stage.client().producer().send({ topic: orders.name, value: '"before"' }))
+    await regions.done(stage.newClient().producer().send({ topic: orders.name, value: '"before"' }))
     await regions.untilPoint()
     const { recoveryId } = await regions.failOver()
     await regions.done(regions.client.admin.standbys.add({ nodeId: 1 }))
-    await stage.join(1, recoveryId)
+    await joinNode(stage, 1, recoveryId)
     regions.setPeers(1, [1, 2, 3, 4])
     const toBroker = Reflect.get(Peers.prototype, 'toBroker')
     let reads = 0
@@ -44,20 +45,22 @@ describe('the way back', () => {
       return fails ? Promise.reject(new VltavaError('SERVER_BUSY')) : toBroker.apply(this, args)
     })
     onTestFinished(() => spy.mockRestore())
-    await stage.startNodes(1)
+    await stage.start(1)
     await regions.untilPoint(1)
     expect(reads).toBe(2)
   })
 
   it('SBY-15: over to the standby and back, twice -> the lost records are set aside, and all copies are equal', async () => {
     const regions = await Regions.start()
-    const { stage, virtual } = regions
+    const { stage } = regions
     const { admin } = regions.client
     const orders = await regions.topic('orders')
     const send = (value: string) =>
-      regions.done(stage.client().transaction((tx) => tx.send({ topic: orders.name, value: `"${value}"` })))
+      regions.done(
+        stage.newClient().transaction((tx) => tx.send({ topic: orders.name, value: `"${value}"` })),
+      )
     const isSettled = () =>
-      [...stage.imageOn(4).topics.values()].every(({ partitions }) =>
+      [...imageOn(stage, 4).topics.values()].every(({ partitions }) =>
         partitions.every(({ reassignment }) => !reassignment),
       )
     const kept: string[] = []
@@ -74,20 +77,20 @@ describe('the way back', () => {
 
       for (const id of [1, 2, 3]) {
         await regions.done(admin.standbys.add({ nodeId: id }))
-        await stage.join(id, recoveryId)
+        await joinNode(stage, id, recoveryId)
         regions.setPeers(id, [1, 2, 3, 4])
       }
-      await stage.startNodes(1, 2, 3)
+      await stage.start(1, 2, 3)
       for (const id of [1, 2, 3]) await regions.untilPoint(id)
       await expectEqualCopies(regions, [4, 1, 2, 3])
 
-      const restarts = virtual.events.filter((event) => event === 'partition-moved-away').length
+      const restarts = stage.events.filter((event) => event === 'partition-moved-away').length
       for (const nodeId of [1, 2, 3]) {
         await regions.done(admin.standbys.promote({ nodeId }))
-        await virtual.until(isSettled)
+        await stage.until(isSettled)
       }
-      expect(virtual.events.filter((event) => event === 'partition-moved-away')).toHaveLength(restarts)
-      await virtual.until(() => stage.imageOn(4).voters.length === 4)
+      expect(stage.events.filter((event) => event === 'partition-moved-away')).toHaveLength(restarts)
+      await stage.until(() => imageOn(stage, 4).voters.length === 4)
       await regions.done(admin.brokers.drain({ broker: 4, allowFewerReplicas: true }))
       await regions.done(admin.quorum.removeVoter({ nodeId: 4 }))
       await regions.done(admin.standbys.add({ nodeId: 4 }))
@@ -100,7 +103,7 @@ describe('the way back', () => {
 
   it('SBY-15: an old node had deleted its whole log beyond the point -> it copies the reused offsets', async () => {
     const regions = await Regions.start({ ordinary: 1 })
-    const { stage, virtual, client } = regions
+    const { stage, client } = regions
     const orders = await regions.topic('orders')
     await regions.done(orders.send('a'))
     await regions.untilPoint()
@@ -109,15 +112,15 @@ describe('the way back', () => {
     await regions.done(client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 2 }))
     const { recoveryId } = await regions.failOver()
     regions.setBlocked(false)
-    const recovered = stage.client()
+    const recovered = stage.newClient()
     for (const value of ['b', 'c'])
       await regions.done(recovered.topic('orders', { value: json() }).send(value))
 
     await regions.done(recovered.admin.standbys.add({ nodeId: 1 }))
-    await stage.join(1, recoveryId)
+    await joinNode(stage, 1, recoveryId)
     regions.setPeers(1, [1, 2])
-    await stage.startNodes(1)
-    await virtual.until(() => regions.logOn(1, 'orders')?.logEndOffset === 3)
+    await stage.start(1)
+    await stage.until(() => regions.logOn(1, 'orders')?.logEndOffset === 3)
     expect(await bytesOn(regions, 1, 'orders', 0)).toBe(await bytesOn(regions, 2, 'orders', 0))
   })
 
@@ -133,16 +136,16 @@ describe('the way back', () => {
     stage.kill(5)
     const { recoveryId, standby } = await regions.failOver()
     expect(standby).toMatchObject({ formerNodes: [1, 2, 3], otherStandbys: [5] })
-    await stage.join(5, recoveryId)
+    await joinNode(stage, 5, recoveryId)
     regions.setPeers(5, [4, 5])
-    await stage.startNodes(5)
-    await regions.done(stage.client().topic('orders', { value: json() }).send('new'))
+    await stage.start(5)
+    await regions.done(stage.newClient().topic('orders', { value: json() }).send('new'))
     await regions.untilPoint(5)
 
     await expectEqualCopies(regions, [4, 5])
     stage.kill(4, 5)
-    await stage.recover(5)
-    await stage.startNodes(5)
+    await recoverNode(stage, 5)
+    await stage.start(5)
     expect(await regions.values('orders')).toEqual(['kept', 'new'])
   })
 
@@ -154,10 +157,10 @@ describe('the way back', () => {
     await regions.untilPoint()
     const lost = regions.leaderOf('single')
     stage.kill(lost)
-    await stage.replace(lost)
+    await replaceDisks(stage, lost)
 
     await regions.done(client.admin.standbys.promote({ nodeId: 4 }))
-    await stage.electAll()
+    await electAll(stage)
     expect(await regions.values('single')).toEqual(['a'])
   })
 })

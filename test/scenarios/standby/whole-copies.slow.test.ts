@@ -4,32 +4,33 @@ import { fetchMetadata } from '../../../src/formats/protocol/broker-lifecycle.ts
 import { Connection } from '../../../src/io/net/connection.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { DATA_DIR } from '../../../src/testing/simulation/simulated-cluster.ts'
+import { electAll, recoverNode } from '../recovery/operator.ts'
 import { COMPACTED, EAGER_CLEANUP, large, Regions } from './regions.ts'
 
 const COPIES = `${DATA_DIR}/standby-point-logs`
 
 async function problemsOf(regions: Regions, code: string) {
-  const { problems, notices } = await regions.done(regions.stage.client().admin.cluster.health())
+  const { problems, notices } = await regions.done(regions.stage.newClient().admin.cluster.health())
   return [...problems, ...notices].filter((problem) => problem.code === code)
 }
 
 describe('a log that starts later than that of its leader', () => {
   it('an unclean election brings deleted records back -> the other replica copies them before it is in sync', async () => {
     const regions = await Regions.start()
-    const { client, stage, virtual } = regions
+    const { client, stage } = regions
     const orders = await regions.topic('orders', { configs: { 'min.insync.replicas': '1' } })
     await regions.done(client.admin.reassignPartitions([{ topic: 'orders', partition: 0, replicas: [2, 3] }]))
     for (const value of ['a', 'b', 'c']) await regions.done(orders.send(value))
     await regions.stop(3)
     await regions.done(client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 2 }))
-    await virtual.until(() => regions.logOn(4, 'orders')!.logStartOffset === 2)
+    await stage.until(() => regions.logOn(4, 'orders')!.logStartOffset === 2)
     stage.kill(2)
-    await stage.startNodes(3)
-    await virtual.pass(10_000)
-    await stage.electAll()
-    await stage.startNodes(2)
+    await stage.start(3)
+    await stage.pass(10_000)
+    await electAll(stage)
+    await stage.start(2)
     await regions.done(client.admin.reassignPartitions([{ topic: 'orders', partition: 0, replicas: [2] }]))
-    await virtual.until(() => regions.logOn(3, 'orders') === undefined)
+    await stage.until(() => regions.logOn(3, 'orders') === undefined)
     expect(await regions.values('orders')).toEqual(['a', 'b', 'c'])
 
     await regions.untilPoint()
@@ -51,8 +52,8 @@ describe('the records that a recovery has given up', () => {
     await regions.failOver()
     regions.setBlocked(false)
     await before(regions)
-    await regions.done(stage.client().admin.standbys.add({ nodeId: 1 }))
-    await stage.startNodes(1)
+    await regions.done(stage.newClient().admin.standbys.add({ nodeId: 1 }))
+    await stage.start(1)
     await regions.untilPoint(1)
     return regions
   }
@@ -67,8 +68,8 @@ describe('the records that a recovery has given up', () => {
     ])
     expect(regions.isOnDisk(1, 'given up', `${DATA_DIR}/topics`)).toBe(true)
     regions.stage.kill(1, 2)
-    await regions.stage.recover(1)
-    await regions.stage.startNodes(1)
+    await recoverNode(regions.stage, 1)
+    await regions.stage.start(1)
     expect(await regions.values('orders')).toEqual(['first', 'second'])
   })
 
@@ -76,7 +77,7 @@ describe('the records that a recovery has given up', () => {
     'the new leader has deleted up to offset %i -> the old node sets its whole log aside',
     async (end) => {
       const regions = await goBack(async (recovered) => {
-        const client = recovered.stage.client()
+        const client = recovered.stage.newClient()
         for (let i = 2; i < end; i++) await recovered.done(client.topic('orders', { value: json() }).send(i))
         await recovered.done(client.admin.deleteRecords({ topic: 'orders', partition: 0, before: end }))
       })
@@ -97,7 +98,7 @@ describe('an old node whose log is empty at the start of the recovered one', () 
     await regions.untilPoint()
     await regions.failOver()
     await regions.done(client.admin.standbys.add({ nodeId: 1 }))
-    await stage.startNodes(1)
+    await stage.start(1)
     await regions.untilPoint(1)
     await regions.done(orders.send('new'))
     await regions.done(client.admin.cluster.moveTo({ nodeIds: [1] }))
@@ -109,7 +110,7 @@ describe('a standby whose only leader returns on an old snapshot', () => {
   async function rollBack({ isStandbyRestarted = false } = {}): Promise<Regions> {
     const settings = { 'replica.high.watermark.checkpoint.interval.ms': 600_000 }
     const regions = await Regions.start({ ordinary: 1, settings })
-    const { stage, virtual } = regions
+    const { stage } = regions
     const orders = await regions.topic('orders')
     await regions.done(orders.send('a'))
     const restore = stage.node(1).disk.snapshot()
@@ -117,9 +118,9 @@ describe('a standby whose only leader returns on an old snapshot', () => {
     await regions.untilPoint()
     stage.kill(1, ...(isStandbyRestarted ? [2] : []))
     restore()
-    await stage.startNodes(1, 2)
-    await virtual.until(() => virtual.events.includes('log-conflict'))
-    await virtual.pass(20_000)
+    await stage.start(1, 2)
+    await stage.until(() => stage.events.includes('log-conflict'))
+    await stage.pass(20_000)
     return regions
   }
 
@@ -138,15 +139,15 @@ describe('a standby whose only leader returns on an old snapshot', () => {
 
   it('the operator promotes it, as health advises -> the partition goes on with every record', async () => {
     const regions = await rollBack()
-    await regions.done(regions.stage.client().admin.standbys.promote({ nodeId: 2 }))
-    await regions.stage.electAll()
+    await regions.done(regions.stage.newClient().admin.standbys.promote({ nodeId: 2 }))
+    await electAll(regions.stage)
     expect(await regions.values('orders')).toEqual(['a', 'newer'])
   })
 
   async function writeOnOldDisk(regions: Regions, restore: () => void): Promise<void> {
     regions.stage.kill(1, 2)
     restore()
-    await regions.stage.startNodes(1)
+    await regions.stage.start(1)
     const orders = regions.clientOf(1).topic('orders', { value: json() })
     for (const value of ['old disk 1', 'old disk 2']) await regions.done(orders.send(value))
   }
@@ -158,17 +159,17 @@ describe('a standby whose only leader returns on an old snapshot', () => {
     'both have records of their own -> no default choice, also after the promotion; %i is named',
     async (replica, values, saved) => {
       const regions = await Regions.start({ ordinary: 1 })
-      const { stage, virtual } = regions
+      const { stage } = regions
       const orders = await regions.topic('orders')
       await regions.done(orders.send('a'))
       const restore = stage.node(1).disk.snapshot()
       await regions.done(orders.send('newer'))
       await regions.untilPoint()
       await writeOnOldDisk(regions, restore)
-      await stage.startNodes(2)
-      await virtual.until(() => virtual.events.includes('log-conflict'))
-      await virtual.pass(20_000)
-      const { admin } = stage.client()
+      await stage.start(2)
+      await stage.until(() => stage.events.includes('log-conflict'))
+      await stage.pass(20_000)
+      const { admin } = stage.newClient()
       const plan = (to: number | null) =>
         regions.done(admin.planUncleanElections({ topic: 'orders', replica: to }))
       expect((await plan(null))[0]!.error?.message).toMatch(
@@ -176,10 +177,10 @@ describe('a standby whose only leader returns on an old snapshot', () => {
       )
 
       await regions.done(admin.standbys.promote({ nodeId: 2 }))
-      await virtual.pass(5_000)
+      await stage.pass(5_000)
       expect((await plan(null))[0]!.error?.message).toContain('To keep them, name it (--to 2)')
       await regions.done(admin.electUncleanLeaders(await plan(replica)))
-      await virtual.pass(5_000)
+      await stage.pass(5_000)
       expect(await regions.values('orders')).toEqual(values)
       expect(await problemsOf(regions, 'log-tails-saved')).toHaveLength(saved)
     },
@@ -187,16 +188,16 @@ describe('a standby whose only leader returns on an old snapshot', () => {
 
   it('the old disk lacks metadata too -> health advises the recovery on the standby first', async () => {
     const regions = await Regions.start({ ordinary: 1 })
-    const { stage, virtual } = regions
+    const { stage } = regions
     await regions.topic('orders')
     const restore = stage.node(1).disk.snapshot()
     await regions.topic('newer')
     await regions.untilPoint()
-    await virtual.pass(1_000)
+    await stage.pass(1_000)
     await writeOnOldDisk(regions, restore)
     stage.node(2).start()
-    await virtual.until(() => virtual.events.includes('metadata-conflict'))
-    await virtual.pass(5_000)
+    await stage.until(() => stage.events.includes('metadata-conflict'))
+    await stage.pass(5_000)
     const advice = (await problemsOf(regions, 'metadata-conflict')).map((problem) => problem.advice)
     expect([...new Set(advice)]).toEqual([
       expect.stringMatching(/To keep those, .* recover .* on the standby/),
@@ -205,11 +206,11 @@ describe('a standby whose only leader returns on an old snapshot', () => {
 
   it('the old disk does not know the standby, which runs -> it keeps running, and health reports the conflict', async () => {
     const regions = await Regions.start({ ordinary: 1, startsStandbys: false })
-    const { stage, virtual } = regions
+    const { stage } = regions
     await regions.topic('orders')
     const restore = stage.node(1).disk.snapshot()
     await regions.addStandby()
-    await virtual.pass(1_000)
+    await stage.pass(1_000)
     stage.kill(1)
     restore()
     // Its heartbeat reaches the controller before its next fetch of metadata. A sole voter sends no `applied`.
@@ -220,10 +221,10 @@ describe('a standby whose only leader returns on an old snapshot', () => {
         ? Promise.reject(new VltavaError('REQUEST_TIMED_OUT'))
         : request.call(this, api, ...rest)
     })
-    await stage.startNodes(1)
-    await virtual.pass(10_000)
+    await stage.start(1)
+    await stage.pass(10_000)
     spy.mockRestore()
-    expect(virtual.failures).toEqual([])
+    expect(stage.failures).toEqual([])
     expect(await problemsOf(regions, 'metadata-conflict')).not.toEqual([])
   })
 
@@ -234,7 +235,7 @@ describe('a standby whose only leader returns on an old snapshot', () => {
     await regions.done(orders.send('a'))
     const restore = stage.node(1).disk.snapshot()
     stage.kill(1)
-    await stage.startNodes(1)
+    await stage.start(1)
     await regions.done(orders.send('newer'))
     await regions.untilPoint()
     await writeOnOldDisk(regions, restore)
@@ -244,7 +245,7 @@ describe('a standby whose only leader returns on an old snapshot', () => {
     expect(regions.logOn(2, 'orders')!.epochs.epochAt(1)).toBe(lastEpochOn1)
     const { admin } = regions.clientOf(2)
     await regions.done(admin.standbys.add({ nodeId: 1 }))
-    await stage.startNodes(1)
+    await stage.start(1)
     await regions.untilPoint(1)
     await regions.done(admin.cluster.moveTo({ nodeIds: [1] }))
     expect(await regions.values('orders')).toEqual(['a', 'newer'])
@@ -253,7 +254,7 @@ describe('a standby whose only leader returns on an old snapshot', () => {
 
   it('the operator chooses the old disk -> the standby saves its records, follows, and gets a new point', async () => {
     const regions = await rollBack()
-    const { admin } = regions.stage.client()
+    const { admin } = regions.stage.newClient()
     const plans = await regions.done(
       admin.planUncleanElections({ topic: 'orders', partitions: [0], replica: 1 }),
     )
@@ -268,7 +269,7 @@ describe('a standby whose only leader returns on an old snapshot', () => {
 describe('a point whose log must be copied again', () => {
   async function overtake(configs: Record<string, string> = {}): Promise<Regions> {
     const regions = await Regions.start({ ordinary: 1, settings: EAGER_CLEANUP })
-    const { client, virtual } = regions
+    const { client, stage } = regions
     const orders = await regions.topic('orders', { configs })
     const remove = (before: number | 'end') =>
       regions.done(client.admin.deleteRecords({ topic: 'orders', partition: 0, before }))
@@ -280,15 +281,15 @@ describe('a point whose log must be copied again', () => {
       throw new Error('abort')
     })
     await expect(regions.done(aborted)).rejects.toThrow('abort')
-    await virtual.pass(5_000)
+    await stage.pass(5_000)
     await regions.freezePoint()
     regions.setBlocked(true)
-    await virtual.pass(15_000)
+    await stage.pass(15_000)
     await regions.done(client.topic('orders', { key: text(), value: json() }).send('later', { key: 'b' }))
     await remove('end')
     regions.setBlocked(false)
-    await virtual.until(() => virtual.events.includes('standby-point-log-copied'))
-    await virtual.until(() => regions.logOn(2, 'orders')!.localLogStartOffset > 12)
+    await stage.until(() => stage.events.includes('standby-point-log-copied'))
+    await stage.until(() => regions.logOn(2, 'orders')!.localLogStartOffset > 12)
     return regions
   }
 
@@ -305,9 +306,9 @@ describe('a point whose log must be copied again', () => {
       regions.stage.kill(1)
       regions.stage.node(2).losePower()
       regions.stage.node(2).start()
-      await regions.virtual.pass(5_000)
+      await regions.stage.pass(5_000)
       regions.stage.kill(2)
-      const preview = await regions.stage.recover(2, { apply: false })
+      const preview = await recoverNode(regions.stage, 2, { apply: false })
       expect((await regions.failOver()).topics).toEqual(preview.topics)
       expect(await lastValues(regions)).toEqual({ a: 'a', hot: '8' })
       expect(regions.isOnDisk(2, '', COPIES)).toBe(false)
@@ -328,6 +329,6 @@ describe('a point whose log must be copied again', () => {
     regions.stage.kill(1, 2)
     const { fileSystem } = regions.stage.node(2).disk
     expect(fileSystem.flip(`${COPIES}/${fileSystem.peekNames(COPIES)[0]}`, 70, 1)).toBe(true)
-    await expect(regions.stage.recover(2)).rejects.toThrow('The log of orders/0 has lost records')
+    await expect(recoverNode(regions.stage, 2)).rejects.toThrow('The log of orders/0 has lost records')
   })
 })

@@ -38,7 +38,7 @@ const groupConsumer: Start = (client, onValue, onAssigned) => {
 /** A topic with old records, and consumers whose links can be cut, so that the recovered node takes writes before they return. */
 async function setUp(partitions = 1) {
   const regions = await Regions.start({ ordinary: 1 })
-  const { virtual, stage } = regions
+  const { stage } = regions
   const topic = await regions.topic('t', { partitions })
   const send = async (values: readonly string[], partition = 0): Promise<void> => {
     for (const value of values) await regions.done(topic.send(value, { partition }), 120_000)
@@ -47,18 +47,18 @@ async function setUp(partitions = 1) {
   await regions.untilPoint()
   const seen: unknown[] = []
   const join = async (start: Start) => {
-    const { client, name } = virtual.cluster.client({ bootstrapNodes: [1, 2] })
+    const { client, name } = stage.cluster.client({ bootstrapNodes: [1, 2] })
     const running = start(client, (value) => void seen.push(value))
     await regions.done(running.ready())
     const setCut = (blocked: boolean): void => {
       for (const id of [1, 2]) {
-        virtual.network.setLink(name, stage.node(id).name, { blocked })
-        virtual.network.setLink(stage.node(id).name, name, { blocked })
+        stage.network.setLink(name, stage.node(id).name, { blocked })
+        stage.network.setLink(stage.node(id).name, name, { blocked })
       }
     }
     return { running, setCut }
   }
-  const untilSeen = (value: string) => virtual.until(() => seen.includes(value), 180_000)
+  const untilSeen = (value: string) => stage.until(() => seen.includes(value), 180_000)
   return { regions, send, seen, join, untilSeen }
 }
 
@@ -76,7 +76,7 @@ describe('a worker whose added partition is undone by a recovery', () => {
     regions.setBlocked(false)
     await send(['new 0'])
     await untilSeen('new 0')
-    await regions.virtual.pass(120_000)
+    await regions.stage.pass(120_000)
     expect(running.health()).toMatchObject({ progressing: true })
 
     await addPartition()
@@ -116,13 +116,13 @@ describe('a running consumer whose start is undone by a recovery', () => {
   ])('%s, and the standby never learned of its topics -> it creates them again', async (_, start) => {
     const { regions, send, seen, join, untilSeen } = await setUp()
     regions.setBlocked(true)
-    await regions.virtual.pass(30_000)
+    await regions.stage.pass(30_000)
     const { setCut } = await join(start)
     setCut(true)
     await regions.failOver()
     await send(NEW)
     setCut(false)
-    await regions.virtual.pass(60_000)
+    await regions.stage.pass(60_000)
     await send(['last'])
     await untilSeen('last')
     // A member may read on for a moment before it learns that it has lost its partitions.
@@ -179,19 +179,19 @@ describe('a group that an operator deletes while its member is cut off', () => {
     setCut(isOlder)
     await regions.failOver()
     if (!isOlder) {
-      await regions.virtual.pass(30_000)
+      await regions.stage.pass(30_000)
       await send(['first'])
       await untilSeen('first')
-      await regions.virtual.pass(30_000)
+      await regions.stage.pass(30_000)
       setCut(true)
     }
-    await regions.virtual.pass(120_000)
+    await regions.stage.pass(120_000)
     const { groups, queues } = regions.client.admin
     await regions.done(method === 'work' ? queues.delete('g') : groups.delete('g'))
     await send(['skipped'])
     seen.splice(0)
     setCut(false)
-    await regions.virtual.pass(120_000)
+    await regions.stage.pass(120_000)
     await send(['last'])
     await untilSeen('last')
     expect(seen).toEqual(['last'])

@@ -1,10 +1,11 @@
 // Whole nodes and clients under quotas, on virtual time.
+
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
 import { text } from '../../../src/index.ts'
 import { Connection } from '../../../src/io/net/connection.ts'
-import { take, textOf } from '../../scenarios/reads/stage.ts'
-import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
+import { take, textOf } from '../../scenarios/reads/scene.ts'
+import { type Stage, startStage } from '../../support/stage.ts'
 
 const topic = 't'
 const RATE = 10_000
@@ -15,13 +16,11 @@ const LIMIT_MS = 200_000
 async function start(
   nodes = 1,
   settings: Record<string, number> = {},
-): Promise<{ virtual: VirtualCluster; client: Client }> {
-  const virtual = new VirtualCluster({ seed: 1, nodes, settings })
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  const { client } = virtual.cluster.client()
-  await virtual.done(client.admin.createTopic({ name: topic, partitions: 4, replicationFactor: nodes }))
-  return { virtual, client }
+): Promise<{ stage: Stage; client: Client }> {
+  const stage = await startStage({ seed: 1, nodes, settings })
+  const client = stage.newClient()
+  await stage.done(client.admin.createTopic({ name: topic, partitions: 4, replicationFactor: nodes }))
+  return { stage, client }
 }
 
 function sendAll(client: Client, options: Parameters<Client['producer']>[0] = {}): Promise<unknown> {
@@ -44,88 +43,86 @@ describe('a producer over its quota', () => {
       const deaf = vi.spyOn(Connection.prototype, 'onThrottle').mockReturnValue(() => {})
       onTestFinished(() => deaf.mockRestore())
     }
-    const { virtual, client } = await start()
-    await virtual.done(client.admin.quotas.set({ user: 'ANONYMOUS' }, { producer_byte_rate: RATE }))
-    const startMs = virtual.kernel.nowMs
+    const { stage, client } = await start()
+    await stage.done(client.admin.quotas.set({ user: 'ANONYMOUS' }, { producer_byte_rate: RATE }))
+    const startMs = stage.nowMs
     const reading = take(client.consumer({ topic, from: 'beginning' }), VALUES.length)
-    const [values] = await virtual.done(Promise.all([reading, sendAll(client, options)]), LIMIT_MS)
+    const [values] = await stage.done(Promise.all([reading, sendAll(client, options)]), LIMIT_MS)
     expect(byPartition(values)).toEqual(byPartition(VALUES))
-    expect((virtual.kernel.nowMs - startMs) / 40_000).toBeCloseTo(1, 0.7)
+    expect((stage.nowMs - startMs) / 40_000).toBeCloseTo(1, 0.7)
   })
 
   it('whose broker dies -> its records still time out', async () => {
-    const { virtual, client } = await start()
-    await virtual.done(client.admin.quotas.set({ user: 'ANONYMOUS' }, { producer_byte_rate: RATE }))
+    const { stage, client } = await start()
+    await stage.done(client.admin.quotas.set({ user: 'ANONYMOUS' }, { producer_byte_rate: RATE }))
     const sending = sendAll(client, { deliveryTimeoutMs: 5_000 })
-    await virtual.pass(8_000)
-    virtual.cluster.node(1).kill()
-    await expect(virtual.done(sending, 16_000)).rejects.toMatchObject({ code: 'DELIVERY_TIMEOUT' })
+    await stage.pass(8_000)
+    stage.node(1).kill()
+    await expect(stage.done(sending, 16_000)).rejects.toMatchObject({ code: 'DELIVERY_TIMEOUT' })
   })
 })
 
 it("delayed records -> count against their sender's quota", async () => {
-  const { virtual, client } = await start()
-  await virtual.done(client.admin.quotas.set({ user: 'ANONYMOUS' }, { producer_byte_rate: RATE }))
+  const { stage, client } = await start()
+  await stage.done(client.admin.quotas.set({ user: 'ANONYMOUS' }, { producer_byte_rate: RATE }))
   const producer = client.producer({ batchBytes: 6_000 })
-  const startMs = virtual.kernel.nowMs
+  const startMs = stage.nowMs
   const sends = VALUES.map((value) => producer.send({ topic, value: value.padEnd(5_000) }, { delay: '1h' }))
-  await virtual.done(Promise.all(sends), LIMIT_MS)
-  expect((virtual.kernel.nowMs - startMs) / 40_000).toBeCloseTo(1, 0.7)
+  await stage.done(Promise.all(sends), LIMIT_MS)
+  expect((stage.nowMs - startMs) / 40_000).toBeCloseTo(1, 0.7)
 })
 
 it('a queue worker over its quota -> gets each record once, at the rate', async () => {
-  const { virtual, client } = await start()
-  await virtual.done(sendAll(client))
-  await virtual.done(client.admin.quotas.set({ clientId: 'slow' }, { consumer_byte_rate: RATE }))
-  const jobs = virtual.cluster
-    .client({ options: { clientId: 'slow' } })
-    .client.topic(topic, { value: text() })
+  const { stage, client } = await start()
+  await stage.done(sendAll(client))
+  await stage.done(client.admin.quotas.set({ clientId: 'slow' }, { consumer_byte_rate: RATE }))
+  const jobs = stage.cluster.client({ options: { clientId: 'slow' } }).client.topic(topic, { value: text() })
   const values: string[] = []
-  const startMs = virtual.kernel.nowMs
+  const startMs = stage.nowMs
   const options = { concurrency: 20, limit: VALUES.length }
-  await virtual.done(jobs.work('q', ({ value }) => void values.push(value.trim()), options).done, LIMIT_MS)
+  await stage.done(jobs.work('q', ({ value }) => void values.push(value.trim()), options).done, LIMIT_MS)
   expect(values.toSorted()).toEqual(VALUES.toSorted())
-  expect((virtual.kernel.nowMs - startMs) / 40_000).toBeCloseTo(1, 0.7)
+  expect((stage.nowMs - startMs) / 40_000).toBeCloseTo(1, 0.7)
 })
 
 it('a member whose debt outlasts its session -> keeps its partitions, and reads each record once', async () => {
-  const { virtual, client } = await start(1, { 'group.consumer.session.timeout.ms': 6_000 })
-  await virtual.done(sendAll(client, { batchBytes: 200_000 }))
+  const { stage, client } = await start(1, { 'group.consumer.session.timeout.ms': 6_000 })
+  await stage.done(sendAll(client, { batchBytes: 200_000 }))
   const quota = { consumer_byte_rate: RATE, request_percentage: 0.05 }
-  await virtual.done(client.admin.quotas.set({ clientId: 'slow' }, quota))
-  const consumer = virtual.cluster
+  await stage.done(client.admin.quotas.set({ clientId: 'slow' }, quota))
+  const consumer = stage.cluster
     .client({ options: { clientId: 'slow' } })
     .client.consumer({ group: 'g', topics: [topic], from: 'beginning' })
   const values: string[] = []
   const running = consumer.run((record) => values.push(textOf(record)))
-  await virtual.until(() => values.length > 0)
-  const before = await virtual.done(client.admin.groups.describe('g'))
-  await virtual.done(take(client.consumer({ topic, from: 'beginning' }), VALUES.length), 500)
-  expect((await virtual.until(() => values.length >= VALUES.length, LIMIT_MS)) / 30_000).toBeCloseTo(1, 0.7)
+  await stage.until(() => values.length > 0)
+  const before = await stage.done(client.admin.groups.describe('g'))
+  await stage.done(take(client.consumer({ topic, from: 'beginning' }), VALUES.length), 500)
+  expect((await stage.until(() => values.length >= VALUES.length, LIMIT_MS)) / 30_000).toBeCloseTo(1, 0.7)
   expect(byPartition(values)).toEqual(byPartition(VALUES))
   expect(before.members).toMatchObject([{ clientId: 'slow' }])
-  expect((await virtual.done(client.admin.groups.describe('g'))).members).toEqual(before.members)
-  await virtual.done(Promise.all([consumer.close(), running]))
+  expect((await stage.done(client.admin.groups.describe('g'))).members).toEqual(before.members)
+  await stage.done(Promise.all([consumer.close(), running]))
 })
 
 it('point reads -> draw on the quota of consumers', async () => {
-  const { virtual, client } = await start()
-  await virtual.done(sendAll(client))
-  await virtual.done(client.admin.quotas.set({ user: 'ANONYMOUS' }, { consumer_byte_rate: RATE }))
-  const startMs = virtual.kernel.nowMs
+  const { stage, client } = await start()
+  await stage.done(sendAll(client))
+  await stage.done(client.admin.quotas.set({ user: 'ANONYMOUS' }, { consumer_byte_rate: RATE }))
+  const startMs = stage.nowMs
   for (const partition of [0, 1]) {
-    const { records } = await virtual.done(client.read({ topic, partition, from: 'beginning', limit: 8 }))
+    const { records } = await stage.done(client.read({ topic, partition, from: 'beginning', limit: 8 }))
     expect(records).toHaveLength(8)
   }
-  expect(virtual.kernel.nowMs - startMs).toBeGreaterThan(3_000)
+  expect(stage.nowMs - startMs).toBeGreaterThan(3_000)
 })
 
 it('SEC-39: the tightest limits -> nodes connect and replicate as ever', async () => {
-  const { virtual, client } = await start(3, {
+  const { stage, client } = await start(3, {
     'max.connections.per.ip': 1,
     'max.connection.creation.rate': 1,
   })
-  await virtual.done(client.admin.quotas.set({ user: '<default>' }, { consumer_byte_rate: 1 }))
-  await virtual.done(sendAll(client), 2_000)
-  expect(virtual.events.filter((event) => /connection-refused|client-throttled/.test(event))).toEqual([])
+  await stage.done(client.admin.quotas.set({ user: '<default>' }, { consumer_byte_rate: 1 }))
+  await stage.done(sendAll(client), 2_000)
+  expect(stage.events.filter((event) => /connection-refused|client-throttled/.test(event))).toEqual([])
 })

@@ -19,7 +19,7 @@ it('metrics of transactions: open, timed out, then hanging -> the leader reports
   const tx = await new WiredTransaction().start(3_000)
   const both = () => Promise.all([tx.coordinatorNode, tx.orders.leaders[0]!].map(scrape))
   await tx.begin('a')
-  await tx.virtual.pass(2_200)
+  await tx.stage.pass(2_200)
   expect(await both()).toEqual([
     { ids: 1, open: 1, oldest_open_seconds: 2 },
     { laststableoffsetlag: 1, oldest_open_seconds: 2 },
@@ -30,7 +30,7 @@ it('metrics of transactions: open, timed out, then hanging -> the leader reports
   await tx.init()
   await tx.begin('b')
   await withLostMarkers(tx.leader, () => tx.end(true).then(() => tx.untilComplete()))
-  await tx.virtual.pass(4_200)
+  await tx.stage.pass(4_200)
   expect(await both()).toEqual([
     { ...counts, commits_total: 1 },
     { laststableoffsetlag: 1, oldest_open_seconds: 4 },

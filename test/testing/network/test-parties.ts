@@ -7,6 +7,7 @@ import {
 } from '../../../src/testing/network/simulated-network.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { ChannelProbe } from '../../contracts/transport-contract.ts'
+import { nextTurn } from '../../support/promises.ts'
 
 const PORT = 7101
 
@@ -162,13 +163,13 @@ export class TestParties {
   async advance(ms: number): Promise<void> {
     const endMs = this.clock.monotonicMs() + ms
     for (;;) {
-      await settlePromises()
+      await nextTurn()
       const nextMs = this.clock.nextTimerMs
       if (nextMs === null || nextMs > endMs) break
       this.clock.advance(nextMs - this.clock.monotonicMs())
     }
     this.clock.advance(endMs - this.clock.monotonicMs())
-    await settlePromises()
+    await nextTurn()
   }
 }
 
@@ -192,8 +193,4 @@ export function firstNumbers(count: number): number[] {
 
 export function closeCodes(probe: ChannelProbe): number[] {
   return probe.closes.map(({ code }) => code)
-}
-
-function settlePromises(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve))
 }

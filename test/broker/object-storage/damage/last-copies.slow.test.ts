@@ -1,7 +1,8 @@
 // Variations of the tests in the quick file.
+
 import { describe, it } from 'vitest'
-import type { BackupStage } from '../backup/backup-stage.ts'
-import { checkReassignedLastCopy, checkRepairBefore } from './last-copies-stage.ts'
+import type { Stage } from '../../../support/stage.ts'
+import { checkReassignedLastCopy, checkRepairBefore } from './damaged-topic.ts'
 
 describe('an object of the right size is corrupt, and nobody knows', () => {
   it.each([[[1, 2]]])(
@@ -11,7 +12,7 @@ describe('an object of the right size is corrupt, and nobody knows', () => {
 })
 
 describe('the log that stays is corrupt, and nobody knows', () => {
-  it.each<[string, (admin: BackupStage['client']['admin']) => Promise<unknown>]>([
+  it.each<[string, (admin: Stage['client']['admin']) => Promise<unknown>]>([
     ['a drain', (admin) => admin.brokers.drain({ broker: 2, allowFewerReplicas: true })],
     [
       'a lower replication factor',

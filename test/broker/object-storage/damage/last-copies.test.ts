@@ -1,18 +1,23 @@
 // Whatever deletes a copy of records must first have read another one.
 import { describe, expect, it } from 'vitest'
-import { DamageStage, OLD } from './damage-stage.ts'
-import { checkReassignedLastCopy, checkRepairBefore, startWithCorruptLog } from './last-copies-stage.ts'
+import {
+  checkReassignedLastCopy,
+  checkRepairBefore,
+  DamagedTopic,
+  OLD,
+  startWithCorruptLog,
+} from './damaged-topic.ts'
 
 describe('an object of the right size is corrupt, and nobody knows', () => {
   it('local retention -> it is repaired before the records leave the disk', async () => {
-    const site = await DamageStage.start()
+    const site = await DamagedTopic.start()
     site.corrupt(site.keys('log')[1]!)
     await site.moveToStore()
     expect(await site.storedValues()).toEqual(OLD)
   })
 
   it('a follower that fell behind has the last copy -> it is repaired before that log is emptied', async () => {
-    const site = await DamageStage.start({ replicas: [1, 2] })
+    const site = await DamagedTopic.start({ replicas: [1, 2] })
     const { stage } = site
     stage.node(2).kill()
     await site.topic.send(['later'])
@@ -20,7 +25,7 @@ describe('an object of the right size is corrupt, and nobody knows', () => {
     await site.moveToStore()
     site.corrupt(site.keys('log')[1]!)
     stage.node(2).start()
-    await stage.virtual.until(() => site.topic.image.isr.length === 2 && site.damage === undefined)
+    await stage.until(() => site.topic.image.isr.length === 2 && site.damage === undefined)
     expect(await site.storedValues()).toEqual([...OLD, 'later'])
   })
 
@@ -32,21 +37,21 @@ describe('an object of the right size is corrupt, and nobody knows', () => {
 
 describe('history is lost, and a replica that is down may have it', () => {
   it('it is replaced -> it stays assigned until the advised deletion', async () => {
-    const site = await DamageStage.start({ replicas: [1, 3] })
+    const site = await DamagedTopic.start({ replicas: [1, 3] })
     const { stage, admin, topic } = site
     stage.node(3).kill()
     await site.moveToStore()
     site.remove(site.keys('log').slice(0, 1))
     await site.checkAndRepair()
     await stage.done(admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [1, 2] }]))
-    await stage.virtual.pass(3_000)
+    await stage.pass(3_000)
     const { problems } = await stage.done(admin.cluster.health({ strict: true }))
     expect([topic.image.replicas, problems.find(({ code }) => code === 'history-lost')?.advice]).toEqual([
       [1, 3, 2],
       expect.stringMatching(/^Start broker 3 .*--before 14`/),
     ])
     await stage.done(admin.deleteRecords({ topic: 't', partition: 0, before: 14 }))
-    await stage.virtual.until(() => topic.image.reassignment === null)
+    await stage.until(() => topic.image.reassignment === null)
   })
 })
 
@@ -59,25 +64,25 @@ describe('the log that stays is corrupt, and nobody knows', () => {
   it('the other replica is down -> it stays assigned, through a restart of the controller, until it has served the repair', async () => {
     const { stage, topic, admin, untilRemoved } = await startWithCorruptLog()
     stage.node(2).kill()
-    await stage.virtual.until(() => topic.image.isr.length === 1)
+    await stage.until(() => topic.image.isr.length === 1)
     await stage.done(admin.reassignPartitions(KEEP_FIRST))
     stage.node(1).kill()
     stage.node(1).start()
-    await stage.virtual.pass(5_000)
+    await stage.pass(5_000)
     expect(topic.image.replicas).toEqual([1, 2])
     stage.node(2).start()
     await untilRemoved()
     expect(await topic.readAll()).toEqual(OLD)
-    for (const line of stage.virtual.logged.splice(0)) expect(line).toContain('log-damaged')
+    for (const line of stage.logged.splice(0)) expect(line).toContain('log-damaged')
   })
 
   it('the other replica has the same damage -> it has no last copy, and goes', async () => {
     const { stage, topic, admin, corrupt, untilRemoved } = await startWithCorruptLog()
     corrupt(2)
     await stage.done(topic.replicaOn(stage.node(2))!.log.health.scrub(async () => {}))
-    await stage.virtual.until(() => topic.image.isr.length === 1)
+    await stage.until(() => topic.image.isr.length === 1)
     await stage.done(admin.reassignPartitions(KEEP_FIRST))
     await untilRemoved()
-    for (const line of stage.virtual.logged.splice(0)) expect(line).toContain('log-damaged')
+    for (const line of stage.logged.splice(0)) expect(line).toContain('log-damaged')
   })
 })

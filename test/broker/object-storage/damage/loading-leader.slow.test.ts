@@ -1,16 +1,17 @@
 // Broker 2 is elected while its log is behind damaged objects.
+
 import { describe, expect, it } from 'vitest'
-import { DamageStage, OLD } from './damage-stage.ts'
-import { checkUploadAfter, elect, startBehind, untilLeading } from './loading-leader-stage.ts'
+import { storeKeys, storeOf } from '../backup/backups.ts'
+import { checkUploadAfter, DamagedTopic, elect, OLD, startBehind, untilLeading } from './damaged-topic.ts'
 
 describe('a leader that is behind the objects has the last copy', () => {
   it('it cannot repair everything -> it keeps its log until an operator gives up the records', async () => {
     const site = await startBehind()
     const { stage } = site
-    site.remove(stage.keys(site.topic.id))
+    site.remove(storeKeys(stage, site.topic.id))
     await elect(site)
-    await stage.virtual.until(() => site.damage?.lost.length === 1)
-    await stage.virtual.pass(3_000)
+    await stage.until(() => site.damage?.lost.length === 1)
+    await stage.pass(3_000)
     expect(site.logOn(2)).toMatchObject({ localLogStartOffset: 0, logEndOffset: OLD.length })
     const { problems } = await stage.done(site.admin.cluster.health())
     expect(problems.find(({ code }) => code === 'leader-cannot-load')?.advice).toContain(
@@ -25,7 +26,7 @@ describe('a leader that is behind the objects has the last copy', () => {
     expect(await site.storedValues()).toEqual(['new'])
   })
 
-  it.each<[string, (site: DamageStage) => unknown]>([
+  it.each<[string, (site: DamagedTopic) => unknown]>([
     [
       'a data object and the manifests are missing',
       (site) => site.remove([site.keys('log')[1]!, ...site.keys('manifest')]),
@@ -33,7 +34,7 @@ describe('a leader that is behind the objects has the last copy', () => {
     [
       'an object is corrupt, and the store forbids overwrites',
       (site) => {
-        const { bucket } = site.stage
+        const bucket = storeOf(site.stage)
         site.corrupt(site.keys('log')[1]!)
         bucket.intercept = ({ operation, key }) =>
           operation === 'put' && key.includes('/logs/') && bucket.peek(key) !== null
@@ -59,14 +60,14 @@ describe('an empty leader', () => {
   )
 
   it('the root is missing, and the objects end inside an aborted transaction -> its records stay aborted', async () => {
-    const site = await DamageStage.start({ replicas: [3, 2], values: ['first'] })
+    const site = await DamagedTopic.start({ replicas: [3, 2], values: ['first'] })
     const { stage, topic } = site
     const work = stage.client.transaction(async (transaction) => {
       for (const value of OLD.slice(0, 20)) await transaction.send({ topic: 't', value })
       throw new Error('abort')
     })
     await stage.done(work.catch(() => {}))
-    await stage.virtual.until(() => topic.image.remoteLog!.range.endOffset > 1)
+    await stage.until(() => topic.image.remoteLog!.range.endOffset > 1)
     for (const id of [2, 3]) stage.node(id).kill()
     stage.node(2).wipeDisk()
     site.remove(site.keys('manifest'))

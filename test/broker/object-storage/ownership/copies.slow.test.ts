@@ -28,7 +28,7 @@ describe('a copy of a cluster', () => {
     await copy.pass(WAIT_MS + 5_000)
     expect(copy.bucket.keys()).toEqual(keys)
     expect(copy.bucket.requests).toMatchObject({ put, delete: deletions })
-    expect(copy.virtual.events.filter((event) => event === NOT_OWNED)).toHaveLength(1)
+    expect(copy.stage.events.filter((event) => event === NOT_OWNED)).toHaveLength(1)
     await original.start()
     expect([original.isOwner, await original.read()]).toEqual([true, 'abc'])
   })
@@ -64,7 +64,7 @@ describe('a copy of a cluster', () => {
     original.bucket.faults.outage = 'down'
     await copy.pass(WAIT_MS + 5_000)
     original.bucket.heal()
-    await copy.virtual.pass(CHECK_MS)
+    await copy.stage.pass(CHECK_MS)
     await copy.pass(2 * CHECK_MS)
     expect([original.isOwner, copy.problems]).toEqual([true, [NOT_OWNED]])
   })
@@ -77,7 +77,7 @@ describe('a copy of a cluster', () => {
       original.bucket.faults.delayMs = 10
       const copy = original.copy(DISK_SNAPSHOT)
       copy.launch()
-      await copy.virtual.pass(ms)
+      await copy.stage.pass(ms)
       original.launch()
       await original.pass(3_000, 2)
       await original.pass(2 * CHECK_MS)
@@ -238,13 +238,13 @@ describe('the true owner', () => {
 
   it('three brokers are copied to other machines one by one -> no wait; all at once -> a copy', async () => {
     const cluster = await Twin.original(3)
-    for (const node of cluster.virtual.cluster.nodes) {
+    for (const node of cluster.stage.nodes) {
       node.kill()
       cluster.replaceFiles(FILE_COPY, cluster.snapshot(), [node])
       await cluster.start()
       expect(cluster.isOwner).toBe(true)
     }
-    expect(cluster.virtual.events).not.toContain('object-store-deletions-wait')
+    expect(cluster.stage.events).not.toContain('object-store-deletions-wait')
     cluster.kill()
     const copy = await cluster.copy({ path: '/other', createdAt: '3' }).start()
     expect(copy.problems).toEqual([NOT_OWNED])
@@ -257,15 +257,15 @@ describe('the true owner', () => {
     'only a broker that is down has made a claim, as after growth, and it %s -> the advice fits',
     async (fate) => {
       const cluster = await Twin.original(3)
-      const { virtual } = cluster
-      const [first, ...others] = virtual.cluster.nodes
+      const { stage } = cluster
+      const [first, ...others] = stage.nodes
       cluster.kill()
       // Their claims are of no use on other machines.
       cluster.replaceFiles(FILE_COPY, cluster.snapshot(), others)
       cluster.launch()
       first!.kill()
       const findings = () => cluster.brokers.flatMap(({ featureProblems }) => featureProblems)
-      await virtual.until(() => others.every(({ isReady }) => isReady) && findings().length === 2)
+      await stage.until(() => others.every(({ isReady }) => isReady) && findings().length === 2)
       // The first check of one broker may precede the other's return. Checks repeat every 30 s.
       await cluster.pass(31_000)
       expect(findings()).toHaveLength(2)
@@ -273,7 +273,7 @@ describe('the true owner', () => {
         expect([advice, command]).toEqual([expect.stringMatching(/^Start broker 1, or wait/), undefined])
       if (fate === 'returns') {
         first!.start()
-        await virtual.untilAllReady()
+        await stage.untilAllReady()
       } else await cluster.done(cluster.admin.store.takeOver())
       await cluster.pass(1_000)
       expect([cluster.isOwner, cluster.problems, await cluster.read()]).toEqual([true, [], 'abc'])
@@ -291,12 +291,12 @@ describe('the true owner', () => {
         return isWriting ? { outcome, lateMs: 10_000 } : undefined
       }
       cluster.launch()
-      await cluster.virtual.until(() => isWriting)
+      await cluster.stage.until(() => isWriting)
       cluster.kill()
       cluster.bucket.heal()
       await cluster.start()
       await cluster.pass(CHECK_MS)
-      expect([cluster.isOwner, cluster.virtual.events.includes(NOT_OWNED)]).toEqual([true, false])
+      expect([cluster.isOwner, cluster.stage.events.includes(NOT_OWNED)]).toEqual([true, false])
     },
   )
 

@@ -1,12 +1,12 @@
 // A cluster and its copies on virtual time. They share one bucket, and their clocks advance in turns.
-import { expect, onTestFinished } from 'vitest'
+
 import type { Client } from '../../../../src/client/client.ts'
 import { text } from '../../../../src/client/typed/codecs/schema-codecs.ts'
 import { MemoryBuckets } from '../../../../src/io/object-storage/store/memory-store.ts'
 import type { FileSystem } from '../../../../src/io/storage/files/file-system.ts'
 import { DATA_DIR } from '../../../../src/testing/simulation/simulated-cluster.ts'
 import type { SimulatedNode } from '../../../../src/testing/simulation/simulated-node.ts'
-import { VirtualCluster } from '../../../scenarios/virtual-cluster.ts'
+import { Stage } from '../../../support/stage.ts'
 
 export const WAIT_MS = 70_000
 const TURN_MS = 500
@@ -40,7 +40,7 @@ export const FILE_COPY: Place = { path: '/copy', createdAt: '2' }
 export const DISK_SNAPSHOT: Place = { path: '/mounted', createdAt: '1' }
 
 export class Twin {
-  readonly virtual: VirtualCluster
+  readonly stage: Stage
   readonly #buckets: MemoryBuckets
   readonly #family: Twin[]
   readonly #places = new Map<SimulatedNode, Place>()
@@ -49,8 +49,7 @@ export class Twin {
   private constructor(nodes: number, buckets: MemoryBuckets, family: Twin[]) {
     this.#buckets = buckets
     this.#family = family
-    this.virtual = new VirtualCluster({ seed: family.push(this), nodes, buckets, settings: SETTINGS })
-    onTestFinished(() => expect(this.virtual.failures).toEqual([]))
+    this.stage = new Stage({ seed: family.push(this), nodes, buckets, settings: SETTINGS })
   }
 
   /** With the tiered topic `events`, whose three records are only in the store. */
@@ -71,12 +70,12 @@ export class Twin {
   }
 
   get client(): Client {
-    this.#client ??= this.virtual.cluster.client().client
+    this.#client ??= this.stage.newClient()
     return this.#client
   }
 
   get brokers() {
-    return this.virtual.cluster.runningNodes().map(({ server }) => server.broker!)
+    return this.stage.cluster.runningNodes().map(({ server }) => server.broker!)
   }
 
   get problems(): string[] {
@@ -94,7 +93,7 @@ export class Twin {
   }
 
   snapshot(): Snapshot {
-    return this.virtual.cluster.nodes.map((node) => {
+    return this.stage.nodes.map((node) => {
       const { fileSystem } = node.disk
       const root = this.#placeOf(node).path
       const files = new Map<string, Uint8Array>()
@@ -117,7 +116,7 @@ export class Twin {
   }
 
   /** Kills the nodes, and gives them these files. */
-  replaceFiles(place: Place, snapshot: Snapshot, nodes = this.virtual.cluster.nodes): void {
+  replaceFiles(place: Place, snapshot: Snapshot, nodes = this.stage.nodes): void {
     for (const node of nodes) {
       node.kill()
       node.wipeDisk()
@@ -127,12 +126,12 @@ export class Twin {
   }
 
   kill(): void {
-    for (const node of this.virtual.cluster.nodes) node.kill()
+    for (const node of this.stage.nodes) node.kill()
     this.#client = null
   }
 
   launch(): void {
-    for (const node of this.virtual.cluster.nodes) {
+    for (const node of this.stage.nodes) {
       const { path, createdAt } = this.#placeOf(node)
       const fileSystem: FileSystem = node.disk.fileSystem
       fileSystem.identify = () => Promise.resolve({ inode: '7', createdAt })
@@ -143,26 +142,26 @@ export class Twin {
 
   async start(): Promise<this> {
     this.launch()
-    await this.virtual.untilAllReady()
-    await this.virtual.pass(1_000)
+    await this.stage.untilAllReady()
+    await this.stage.pass(1_000)
     return this
   }
 
   /** For all clusters. */
   async pass(ms: number, turnMs = TURN_MS): Promise<void> {
     for (let passedMs = 0; passedMs < ms; passedMs += turnMs)
-      for (const { virtual } of this.#family) await virtual.pass(turnMs)
+      for (const { stage } of this.#family) await stage.pass(turnMs)
   }
 
   done<T>(work: Promise<T>): Promise<T> {
-    return this.virtual.done(work, 120_000)
+    return this.stage.done(work, 120_000)
   }
 
   /** Each in an object of its own, if the cluster may upload. */
   async send(...values: string[]): Promise<void> {
     for (const value of values) {
       await this.done(this.client.topic('events', { value: text() }).send(value))
-      await this.virtual.pass(2_500)
+      await this.stage.pass(2_500)
     }
   }
 

@@ -1,54 +1,72 @@
 import { describe, expect, it } from 'vitest'
 import { topicNamed } from '../../../../src/core/metadata/cluster-image.ts'
-import { NEW, OLD, Site, TIERED, writeTransactions } from './site.ts'
+import type { Stage } from '../../../support/stage.ts'
+import {
+  backUp,
+  bucketOf,
+  dataKeysOf,
+  fillTopic,
+  imageOf,
+  NEW,
+  OLD,
+  pinsOf,
+  readTopic,
+  restartAll,
+  restoreOn,
+  sendText,
+  startSite,
+  TIERED,
+  topicOf,
+  writeTransactions,
+} from './site.ts'
 
 const error = (code: string, message: string | RegExp) => ({ code, message: expect.stringMatching(message) })
 
-function findings(site: Site) {
-  return site.virtual.cluster.nodes
+function findings(site: Stage) {
+  return site.nodes
     .flatMap((node) => (node.isReady ? node.server!.broker!.featureProblems : []))
     .filter(({ code }) => code.startsWith('history-'))
 }
 
 /** Leaves each broker this much free space above its reserve. */
-async function limitDisks(site: Site, spareBytes: number): Promise<void> {
+async function limitDisks(site: Stage, spareBytes: number): Promise<void> {
   for (const {
     disk: { fileSystem },
-  } of site.virtual.cluster.nodes) {
+  } of site.nodes) {
     const { totalBytes, availableBytes } = await site.done(fileSystem.space('/'))
     fileSystem.capacityBytes = Math.ceil((totalBytes - availableBytes + spareBytes) / 0.95)
   }
-  await site.virtual.pass(2_000)
+  await site.pass(2_000)
 }
 
-async function fillLarge(site: Site, name: string): Promise<void> {
+async function fillLarge(site: Stage, name: string): Promise<void> {
   await site.done(site.admin.createTopic({ name }))
-  for (let i = 0; i < 4; i++) await site.send(name, `${i}`.padEnd(250_000, '.'))
+  for (let i = 0; i < 4; i++) await sendText(site, name, `${i}`.padEnd(250_000, '.'))
 }
 
 /** Without the store and without caches. */
-async function expectOnEachReplica(site: Site, topic: string, expected: unknown): Promise<void> {
-  for (const url of [OLD, NEW]) site.bucket(url).faults.outage = 'down'
-  await site.restartAll()
-  const partition = () => topicNamed(site.image, topic).partitions[0]!
-  await site.virtual.until(() => partition().isr.length === partition().replicas.length)
+async function expectOnEachReplica(site: Stage, topic: string, expected: unknown): Promise<void> {
+  for (const url of [OLD, NEW]) bucketOf(site, url).faults.outage = 'down'
+  await restartAll(site)
+  const partition = () => topicNamed(imageOf(site), topic).partitions[0]!
+  await site.until(() => partition().isr.length === partition().replicas.length)
   for (const replica of partition().replicas) {
     await site.done(site.admin.electLeaders({ topic, election: { kind: 'replica', replica } }))
-    expect(await site.read(topic), `broker ${replica}`).toEqual(expected)
+    expect(await readTopic(site, topic), `broker ${replica}`).toEqual(expected)
   }
 }
 
 describe('the download of a restored topic', () => {
   it('by default, with a power loss and a broker that stays down -> complete only once every replica has it', async () => {
-    const site = await Site.start({ url: OLD, nodes: 3 })
-    await site.fill('plain')
-    const before = await site.read('plain')
-    const backupId = await site.backUp()
-    site.bucket(OLD).faults.delayMs = 200
+    const site = await startSite({ url: OLD, nodes: 3 })
+    await fillTopic(site, 'plain')
+    const before = await readTopic(site, 'plain')
+    const backupId = await backUp(site)
+    bucketOf(site, OLD).faults.delayMs = 200
     const restoreId = await site.done(site.admin.restores.start({ topic: 'plain', as: 'copy' }))
-    await site.virtual.until(() => site.image.topicIds.has('copy'))
-    await site.restartAll()
-    const down = site.virtual.cluster.node(topicNamed(site.image, 'copy').partitions[0]!.leader ?? 1)
+    await site.until(() => imageOf(site).topicIds.has('copy'))
+    await restartAll(site)
+    const down = site.node(topicNamed(imageOf(site), 'copy').partitions[0]!.leader ?? 1)
     down.kill()
     await site.done(site.admin.restores.wait(restoreId, { until: 'usable' }))
     await expect(
@@ -62,10 +80,10 @@ describe('the download of a restored topic', () => {
   })
 
   it('a broker is sidelined -> the restore says that it waits for it, and ends once it has returned', async () => {
-    const site = await Site.start({ url: OLD, nodes: 3 })
-    await site.fill('plain')
-    await site.backUp()
-    const { disk } = site.virtual.cluster.node(3)
+    const site = await startSite({ url: OLD, nodes: 3 })
+    await fillTopic(site, 'plain')
+    await backUp(site)
+    const { disk } = site.node(3)
     disk.extraDelayMs = (kind) => (kind === 'sync' ? 3_000 : 0)
     const restoreId = await site.done(site.admin.restores.start({ topic: 'plain', as: 'copy' }))
     await site.done(site.admin.restores.wait(restoreId, { until: 'usable' }))
@@ -73,24 +91,24 @@ describe('the download of a restored topic', () => {
       'replica on broker 3, which is sidelined',
     )
     disk.extraDelayMs = () => 0
-    await site.virtual.pass(40_000)
+    await site.pass(40_000)
     await site.done(site.admin.restores.wait(restoreId))
   })
 
   it('two topics that fit only one at a time -> one stays in place and is reported, until the remedy downloads it', async () => {
-    const old = await Site.start({ url: OLD })
+    const old = await startSite({ url: OLD })
     await fillLarge(old, 'a')
     await fillLarge(old, 'b')
-    await old.send('b', 'larger'.padEnd(1_000, '.'))
-    await old.fill('tiered', TIERED)
-    const before = await old.read('b')
-    await old.backUp()
-    const site = await Site.start({ url: NEW, after: old })
+    await sendText(old, 'b', 'larger'.padEnd(1_000, '.'))
+    await fillTopic(old, 'tiered', TIERED)
+    const before = await readTopic(old, 'b')
+    await backUp(old)
+    const site = await startSite({ url: NEW, after: old })
     await limitDisks(site, 1_800_000)
-    await expect(site.restore({ from: OLD, download: true })).rejects.toMatchObject(
+    await expect(restoreOn(site, { from: OLD, download: true })).rejects.toMatchObject(
       error('RESTORE_REFUSED', 'without --download'),
     )
-    const { warnings } = await site.restore({ from: OLD })
+    const { warnings } = await restoreOn(site, { from: OLD })
     expect(warnings).toEqual([expect.stringMatching(/do not fit.*: b\./)])
     expect(findings(site)).toMatchObject([{ code: 'history-in-place', command: 'topic download b' }])
     expect((await site.done(site.admin.describeTopic('b'))).partitions[0]!.tiers).toMatchObject({
@@ -120,44 +138,44 @@ describe('the download of a restored topic', () => {
   })
 
   it('a cluster with neither a store nor the space -> refused before anything changes', async () => {
-    const old = await Site.start({ url: OLD })
+    const old = await startSite({ url: OLD })
     await fillLarge(old, 'a')
-    await old.backUp()
-    const site = await Site.start({ url: null, after: old })
+    await backUp(old)
+    const site = await startSite({ url: null, after: old })
     await limitDisks(site, 500_000)
-    await expect(site.restore({ from: OLD })).rejects.toMatchObject(
+    await expect(restoreOn(site, { from: OLD })).rejects.toMatchObject(
       error('RESTORE_REFUSED', 'set remote.storage.url'),
     )
-    expect([site.image.restores.size, site.pins]).toEqual([0, []])
+    expect([imageOf(site).restores.size, pinsOf(site)]).toEqual([0, []])
   })
 
   it.each([1, 4, 7])(
     'later, with new records, a deletion and a power loss after %i objects -> every replica has the same log',
     async (readCount) => {
-      const site = await Site.start({ url: OLD, nodes: 3 })
-      await site.fill('plain', { 'segment.bytes': '1024' })
-      await site.done(site.topic('plain').sendAll(['x', 'y', 'z'].map((value) => ({ value }))))
+      const site = await startSite({ url: OLD, nodes: 3 })
+      await fillTopic(site, 'plain', { 'segment.bytes': '1024' })
+      await site.done(topicOf(site, 'plain').sendAll(['x', 'y', 'z'].map((value) => ({ value }))))
       await writeTransactions(site, ['plain'])
-      const backupId = await site.backUp()
-      await site.restore({ topic: 'plain', as: 'copy', download: false })
+      const backupId = await backUp(site)
+      await restoreOn(site, { topic: 'plain', as: 'copy', download: false })
       await site.done(site.admin.backups.delete(backupId))
-      await site.send('copy', 'before the download')
-      await site.restartAll()
+      await sendText(site, 'copy', 'before the download')
+      await restartAll(site)
       const read = new Set<string>()
-      site.bucket(OLD).intercept = ({ operation, key, nodeId }) => {
+      bucketOf(site, OLD).intercept = ({ operation, key, nodeId }) => {
         if (operation !== 'get' || !key.endsWith('.log')) return undefined
         if (read.size < readCount) read.add(`${nodeId} ${key}`)
         return read.has(`${nodeId} ${key}`) ? undefined : { outcome: 'down' }
       }
       await site.done(site.admin.restores.download('copy'))
-      await site.virtual.until(() => read.size === readCount)
-      await site.restartAll()
-      await site.send('copy', 'during the download')
+      await site.until(() => read.size === readCount)
+      await restartAll(site)
+      await sendText(site, 'copy', 'during the download')
       await site.done(
         site.admin.deleteRecords({ topic: 'copy', partition: 0, before: readCount === 7 ? 13 : readCount }),
       )
-      site.bucket(OLD).heal()
-      const expected = await site.read('copy')
+      bucketOf(site, OLD).heal()
+      const expected = await readTopic(site, 'copy')
       expect(expected.slice(-4).map(({ value }) => value)).toEqual([
         'committed',
         'later',
@@ -165,78 +183,78 @@ describe('the download of a restored topic', () => {
         'during the download',
       ])
       await site.done(site.admin.restores.waitForDownload('copy'))
-      expect(await site.read('copy')).toEqual(expected)
+      expect(await readTopic(site, 'copy')).toEqual(expected)
       await expectOnEachReplica(site, 'copy', expected)
     },
   )
 
   it('later, with new transactions and a disk that is replaced midway -> the same records, also in the next backup', async () => {
-    const site = await Site.start({ url: OLD, nodes: 3 })
-    await site.fill('plain', { 'segment.bytes': '1024' })
-    await site.backUp()
-    await site.restore({ topic: 'plain', as: 'copy', download: false })
-    await site.done(site.client.transaction((tx) => site.topic('copy').send('committed', { tx })))
+    const site = await startSite({ url: OLD, nodes: 3 })
+    await fillTopic(site, 'plain', { 'segment.bytes': '1024' })
+    await backUp(site)
+    await restoreOn(site, { topic: 'plain', as: 'copy', download: false })
+    await site.done(site.client.transaction((tx) => topicOf(site, 'copy').send('committed', { tx })))
     const aborted = site.client.transaction(async (tx) => {
-      await site.topic('copy').send('aborted', { tx })
+      await topicOf(site, 'copy').send('aborted', { tx })
       throw new Error('no')
     })
     await expect(site.done(aborted)).rejects.toThrow('no')
-    await site.backUp()
-    const [oldest] = site.dataKeys('copy')
-    site.bucket(OLD).intercept = ({ key }) => (key === oldest ? { outcome: 'down' } : undefined)
+    await backUp(site)
+    const [oldest] = dataKeysOf(site, 'copy')
+    bucketOf(site, OLD).intercept = ({ key }) => (key === oldest ? { outcome: 'down' } : undefined)
     await site.done(site.admin.restores.download('copy'))
-    await site.virtual.pass(2_000)
-    const { leader, replicas } = topicNamed(site.image, 'copy').partitions[0]!
-    const follower = site.virtual.cluster.node(replicas.find((brokerId) => brokerId !== leader)!)
+    await site.pass(2_000)
+    const { leader, replicas } = topicNamed(imageOf(site), 'copy').partitions[0]!
+    const follower = site.node(replicas.find((brokerId) => brokerId !== leader)!)
     follower.kill()
     follower.wipeDisk()
     follower.start()
-    await site.virtual.pass(15_000)
+    await site.pass(15_000)
     expect(await site.done(site.admin.restores.listInPlace())).toMatchObject([{ state: 'downloading' }])
-    site.bucket(OLD).heal()
+    bucketOf(site, OLD).heal()
     await site.done(site.admin.restores.waitForDownload('copy'))
-    const expected = await site.read('copy')
+    const expected = await readTopic(site, 'copy')
     expect(expected.map(({ value }) => value)).toEqual([
-      ...(await site.read('plain')).map(({ value }) => value),
+      ...(await readTopic(site, 'plain')).map(({ value }) => value),
       'committed',
     ])
-    await site.backUp()
-    await site.restore({ topic: 'copy', as: 'again' })
-    expect(await site.read('again')).toEqual(expected)
+    await backUp(site)
+    await restoreOn(site, { topic: 'copy', as: 'again' })
+    expect(await readTopic(site, 'again')).toEqual(expected)
     await expectOnEachReplica(site, 'copy', expected)
   })
 
   it('later, in a log with a transaction -> the next startup does not scan the log', async () => {
-    const site = await Site.start({ url: OLD })
-    await site.fill('plain')
-    await site.backUp()
-    await site.restore({ topic: 'plain', as: 'copy', download: false })
-    await site.done(site.client.transaction((tx) => site.topic('copy').send('committed', { tx })))
-    const node = site.virtual.cluster.node(1)
+    const site = await startSite({ url: OLD })
+    await fillTopic(site, 'plain')
+    await backUp(site)
+    await restoreOn(site, { topic: 'plain', as: 'copy', download: false })
+    await site.done(site.client.transaction((tx) => topicOf(site, 'copy').send('committed', { tx })))
+    const node = site.node(1)
     const restart = async (): Promise<void> => {
       node.stop()
-      await site.virtual.until(() => node.server === null)
+      await site.until(() => node.server === null)
       node.start()
-      await site.virtual.untilAllReady()
+      await site.untilAllReady()
     }
     await restart()
-    await site.send('copy', 'for a new snapshot')
+    await sendText(site, 'copy', 'for a new snapshot')
     await site.done(site.admin.restores.download('copy'))
     await site.done(site.admin.restores.waitForDownload('copy'))
     await restart()
-    expect(await site.read('copy')).toHaveLength(14)
-    expect(site.virtual.events).not.toContain('transactions-rebuilt')
+    expect(await readTopic(site, 'copy')).toHaveLength(14)
+    expect(site.events).not.toContain('transactions-rebuilt')
   })
 
   it('later, while a replica is down -> the objects stay until it has the records too', async () => {
-    const site = await Site.start({ url: OLD, nodes: 3 })
-    await site.fill('plain')
-    await site.backUp()
-    await site.restore({ topic: 'plain', as: 'copy', download: false })
-    const { leader, replicas } = topicNamed(site.image, 'copy').partitions[0]!
-    const follower = site.virtual.cluster.node(replicas.find((brokerId) => brokerId !== leader)!)
-    await site.send('copy', 'new')
-    const expected = await site.read('copy')
+    const site = await startSite({ url: OLD, nodes: 3 })
+    await fillTopic(site, 'plain')
+    await backUp(site)
+    await restoreOn(site, { topic: 'plain', as: 'copy', download: false })
+    const { leader, replicas } = topicNamed(imageOf(site), 'copy').partitions[0]!
+    const follower = site.node(replicas.find((brokerId) => brokerId !== leader)!)
+    await sendText(site, 'copy', 'new')
+    const expected = await readTopic(site, 'copy')
     follower.kill()
     await site.done(site.admin.restores.download('copy'))
     await expect(
@@ -244,7 +262,7 @@ describe('the download of a restored topic', () => {
     ).rejects.toThrow('which is down')
     follower.start()
     await site.done(site.admin.restores.waitForDownload('copy'))
-    await site.virtual.until(() => site.dataKeys('copy').length === 0)
+    await site.until(() => dataKeysOf(site, 'copy').length === 0)
     await expectOnEachReplica(site, 'copy', expected)
   })
 })

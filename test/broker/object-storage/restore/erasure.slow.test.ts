@@ -1,27 +1,28 @@
 import { expect, it } from 'vitest'
-import { toArray } from '../../../client/typed/stage.ts'
-import { NEW, OLD, Site } from './site.ts'
+import { toArray } from '../../../support/promises.ts'
+import type { Stage } from '../../../support/stage.ts'
+import { backUp, fillTopic, NEW, OLD, restoreOn, startSite, topicOf } from './site.ts'
 
-async function passDay({ virtual }: Site): Promise<void> {
-  for (const node of virtual.cluster.nodes) node.currentIncarnation!.clock.jumpWall(86_400_000)
-  await virtual.pass(31_000)
+async function passDay(stage: Stage): Promise<void> {
+  for (const node of stage.nodes) node.currentIncarnation!.clock.jumpWall(86_400_000)
+  await stage.pass(31_000)
 }
 
 it.each(['pending', 'complete'])(
   'a backup while the erasure is %s -> the key stays erased in a new cluster',
   async (state) => {
-    const old = await Site.start({ url: OLD })
-    await old.fill('t', { 'key.index': 'true' }, 2)
-    await old.done(old.topic('t').append('ada', ['secret']))
-    await old.done(old.topic('t').erase('ada'))
-    await old.backUp()
+    const old = await startSite({ url: OLD })
+    await fillTopic(old, 't', { 'key.index': 'true' }, 2)
+    await old.done(topicOf(old, 't').append('ada', ['secret']))
+    await old.done(topicOf(old, 't').erase('ada'))
+    await backUp(old)
     if (state === 'complete') {
       await passDay(old)
-      await old.backUp()
+      await backUp(old)
     }
-    const site = await Site.start({ url: NEW, after: old })
-    await site.restore({ from: OLD })
-    const topic = site.topic('t')
+    const site = await startSite({ url: NEW, after: old })
+    await restoreOn(site, { from: OLD })
+    const topic = topicOf(site, 't')
     const hasSecret = async (keys?: string[]) =>
       (await site.done(toArray(topic.records({ keys, follow: false })))).some(
         ({ value }) => value === 'secret',

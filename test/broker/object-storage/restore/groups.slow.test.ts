@@ -7,14 +7,28 @@ import {
 import { VltavaError } from '../../../../src/model/errors.ts'
 import { UNRESTRICTED } from '../../../../src/security/acl/permissions.ts'
 import { PROFILE } from '../../../core/groups/test-group.ts'
-import { NEW, OLD, Site } from './site.ts'
+import type { Stage } from '../../../support/stage.ts'
+import {
+  backUp,
+  bucketOf,
+  dataKeysOf,
+  fillTopic,
+  imageOf,
+  NEW,
+  OLD,
+  restartAll,
+  restoreOn,
+  sendText,
+  startSite,
+  topicOf,
+} from './site.ts'
 
 const CONNECTION = { onClose: () => () => {} }
 const NO_DELAY = { 'group.initial.rebalance.delay.ms': 0 }
 
-const coordinatorOf = (site: Site) => site.virtual.cluster.node(1).server!.broker!.groups
+const coordinatorOf = (site: Stage) => site.node(1).server!.broker!.groups
 
-async function codeOf(site: Site, request: () => Promise<unknown>): Promise<string | null> {
+async function codeOf(site: Stage, request: () => Promise<unknown>): Promise<string | null> {
   try {
     await site.done(request())
     return null
@@ -24,17 +38,17 @@ async function codeOf(site: Site, request: () => Promise<unknown>): Promise<stri
   }
 }
 
-async function setOffset(site: Site, group: string, topic: string, to: number): Promise<void> {
+async function setOffset(site: Stage, group: string, topic: string, to: number): Promise<void> {
   await site.done(site.admin.groups.reset({ group, topics: [topic], to }))
 }
 
-async function offsetsOf(site: Site, group: string): Promise<string[]> {
+async function offsetsOf(site: Stage, group: string): Promise<string[]> {
   const { partitions } = await site.done(site.admin.groups.describe(group))
   return partitions.map(({ topic, position }) => `${topic} ${position}`).sort()
 }
 
 /** A static member of generation 1 that owns the topic `t`. */
-async function joinClassic(site: Site, groupId: string) {
+async function joinClassic(site: Stage, groupId: string) {
   const identity = { memberId: 'm', instanceId: 'i' }
   const groups = coordinatorOf(site)
   const request = {
@@ -54,19 +68,19 @@ async function joinClassic(site: Site, groupId: string) {
 
 describe('the groups of a restored cluster', () => {
   it('a paused queue with order and limits -> all are in force', async () => {
-    const old = await Site.start({ url: OLD })
-    await old.fill('t')
+    const old = await startSite({ url: OLD })
+    await fillTopic(old, 't')
     const options = {
       orderByKey: true,
       globalConcurrency: 3,
       rateLimit: { max: 1, per: '1m' },
       retry: { jitter: 0.25 },
     } as const
-    await old.done(old.topic('t').work('q', () => {}, { ...options, deadLetter: false, limit: 1 }).done)
+    await old.done(topicOf(old, 't').work('q', () => {}, { ...options, deadLetter: false, limit: 1 }).done)
     await old.done(old.admin.queues.pause('q'))
-    await old.backUp()
-    const site = await Site.start({ url: NEW, after: old })
-    await site.restore({ from: OLD })
+    await backUp(old)
+    const site = await startSite({ url: NEW, after: old })
+    await restoreOn(site, { from: OLD })
     const { topics } = await site.done(site.admin.queues.describe('q'))
     expect(topics.find(({ topic }) => topic === 't')!.policy).toMatchObject({
       ordersByKey: true,
@@ -76,25 +90,25 @@ describe('the groups of a restored cluster', () => {
       isPaused: true,
     })
     const offsets: number[] = []
-    site.topic('t').work('q', ({ offset }) => offsets.push(offset))
-    await site.virtual.pass(70_000)
+    topicOf(site, 't').work('q', ({ offset }) => offsets.push(offset))
+    await site.pass(70_000)
     expect(offsets).toEqual([])
     await site.done(site.admin.queues.resume('q'))
-    await site.virtual.pass(30_000)
+    await site.pass(30_000)
     expect(offsets).toEqual([1])
   })
 
   it('members of every kind -> unknown, and their commits are refused; one that has rejoined survives a restart', async () => {
-    const old = await Site.start({ url: OLD, settings: NO_DELAY })
-    await old.fill('t')
+    const old = await startSite({ url: OLD, settings: NO_DELAY })
+    await fillTopic(old, 't')
     const profiles = { native: PROFILE, kafka: { ...PROFILE, pattern: '' } }
-    const heartbeat = (site: Site, groupId: keyof typeof profiles, memberEpoch: number) =>
+    const heartbeat = (site: Stage, groupId: keyof typeof profiles, memberEpoch: number) =>
       coordinatorOf(site).heartbeat(
         groupId,
         { memberId: 'm', memberEpoch, owned: [], metadata: profiles[groupId] },
         CONNECTION,
       )
-    const shareHeartbeat = (site: Site, memberEpoch: number) =>
+    const shareHeartbeat = (site: Stage, memberEpoch: number) =>
       coordinatorOf(site).shareGroups.heartbeat(
         'share',
         { memberId: 'm', memberEpoch, clientId: '', host: '', topics: ['t'], rack: null },
@@ -108,11 +122,11 @@ describe('the groups of a restored cluster', () => {
       kafka: (await old.done(heartbeat(old, 'kafka', 0))).memberEpoch,
     }
     const share = await old.done(shareHeartbeat(old, 0))
-    await old.backUp()
+    await backUp(old)
 
-    const site = await Site.start({ url: NEW, after: old })
-    await site.restore({ from: OLD })
-    const { topicId } = topicNamed(site.image, 't')
+    const site = await startSite({ url: NEW, after: old })
+    await restoreOn(site, { from: OLD })
+    const { topicId } = topicNamed(imageOf(site), 't')
     const positions = [{ topicId, partition: 0, offset: 11, leaderEpoch: -1, rewind: true }]
     for (const [groupId, memberEpoch] of Object.entries(epochs)) {
       const request = { member: { memberId: 'm', memberEpoch }, initial: false, positions }
@@ -130,75 +144,75 @@ describe('the groups of a restored cluster', () => {
     ]).toEqual(Array(4).fill('UNKNOWN_MEMBER_ID'))
 
     const { memberEpoch } = await site.done(heartbeat(site, 'kafka', 0))
-    await site.restartAll()
+    await restartAll(site)
     await offsetsOf(site, 'kafka')
     expect(await codeOf(site, () => heartbeat(site, 'kafka', memberEpoch))).toBeNull()
   })
 
   it('OBJ-24: producer ids and leader epochs that the original gave out after the backup -> not given out again', async () => {
-    const old = await Site.start({ url: OLD })
-    await old.fill('t')
-    await old.backUp()
-    await old.restartAll()
-    await old.send('t', 'after the backup')
-    const site = await Site.start({ url: NEW, after: old })
-    await site.restore({ from: OLD })
-    const epochOf = ({ image }: Site): number => topicNamed(image, 't').partitions[0]!.leaderEpoch
+    const old = await startSite({ url: OLD })
+    await fillTopic(old, 't')
+    await backUp(old)
+    await restartAll(old)
+    await sendText(old, 't', 'after the backup')
+    const site = await startSite({ url: NEW, after: old })
+    await restoreOn(site, { from: OLD })
+    const epochOf = (site: Stage): number => topicNamed(imageOf(site), 't').partitions[0]!.leaderEpoch
     expect(epochOf(site)).toBeGreaterThan(epochOf(old))
-    expect(site.image.producerIdBase).toBeGreaterThan(old.image.metadataOffset)
+    expect(imageOf(site).producerIdBase).toBeGreaterThan(imageOf(old).metadataOffset)
   })
 })
 
 describe('the groups of a restored topic', () => {
   it('its consumers and workers kept running -> each goes on where the backup has it; other topics keep their offsets', async () => {
-    const site = await Site.start({ url: OLD, settings: NO_DELAY })
-    for (const name of ['t', 'other']) await site.fill(name)
+    const site = await startSite({ url: OLD, settings: NO_DELAY })
+    for (const name of ['t', 'other']) await fillTopic(site, name)
     for (const group of ['idle', 'classic']) await setOffset(site, group, 't', 7)
     await setOffset(site, 'idle', 'other', 1)
     const seen = { readers: [] as string[], workers: [] as string[] }
     const running = [
-      site.topic('t').consume('readers', ({ value }) => void seen.readers.push(value), {
+      topicOf(site, 't').consume('readers', ({ value }) => void seen.readers.push(value), {
         from: 'beginning',
         consumer: { waitForTopics: true },
       }),
-      site.topic('t').work('workers', ({ value }) => void seen.workers.push(value), { from: 'beginning' }),
+      topicOf(site, 't').work('workers', ({ value }) => void seen.workers.push(value), { from: 'beginning' }),
     ]
     const untilSeen = (value: string) =>
-      site.virtual.until(() => seen.readers.includes(value) && seen.workers.includes(value), 60_000)
-    await site.send('t', 'last')
+      site.until(() => seen.readers.includes(value) && seen.workers.includes(value), 60_000)
+    await sendText(site, 't', 'last')
     await untilSeen('last')
-    await site.virtual.pass(6_000)
-    await site.backUp()
-    await site.send('t', 'lost')
+    await site.pass(6_000)
+    await backUp(site)
+    await sendText(site, 't', 'lost')
     await untilSeen('lost')
     await setOffset(site, 'idle', 'other', 9)
     const classic = await joinClassic(site, 'classic')
     await site.done(site.admin.deleteTopic('t'))
 
-    const { groups, warnings } = await site.restore({ topic: 't' })
+    const { groups, warnings } = await restoreOn(site, { topic: 't' })
     expect([groups, warnings]).toEqual([{ count: 4, names: ['classic', 'idle', 'readers', 'workers'] }, []])
     expect(await offsetsOf(site, 'idle')).toEqual(['other 9', 't 7'])
     expect(
       await codeOf(site, () => coordinatorOf(site).classicHeartbeat('classic', classic, CONNECTION)),
     ).toBe('UNKNOWN_MEMBER_ID')
-    await site.send('t', 'new')
+    await sendText(site, 't', 'new')
     await untilSeen('new')
     for (const values of Object.values(seen)) expect(values.slice(13)).toEqual(['lost', 'new'])
     for (const worker of running) await site.done(worker.close())
   })
 
   it('a job in backoff -> still listed, and retried by its address', async () => {
-    const site = await Site.start({ url: OLD })
+    const site = await startSite({ url: OLD })
     const { queues } = site.admin
-    await site.fill('t')
+    await fillTopic(site, 't')
     const fail = (): Promise<void> => Promise.reject(new Error('later'))
     await site.done(
-      site.topic('t').work('q', fail, { limit: 1, retry: { backoff: '1h' }, onError: () => {} }).done,
+      topicOf(site, 't').work('q', fail, { limit: 1, retry: { backoff: '1h' }, onError: () => {} }).done,
     )
     const [job] = (await site.done(queues.jobs('q', { state: 'backoff' }))).jobs
-    await site.backUp()
+    await backUp(site)
     await site.done(site.admin.deleteTopic('t'))
-    await site.restore({ topic: 't' })
+    await restoreOn(site, { topic: 't' })
     expect((await site.done(queues.jobs('q', { state: 'backoff' }))).jobs).toMatchObject([
       { offset: 0, attempt: 2 },
     ])
@@ -206,42 +220,42 @@ describe('the groups of a restored topic', () => {
   })
 
   it('a new name in another cluster, and a power loss before the topic exists -> restored only on request, and never rewound', async () => {
-    const old = await Site.start({ url: OLD })
-    await old.fill('t')
+    const old = await startSite({ url: OLD })
+    await fillTopic(old, 't')
     for (const group of ['readers', 'taken']) await setOffset(old, group, 't', 7)
-    await old.backUp()
-    const site = await Site.start({ url: NEW, after: old })
-    expect(await site.restore({ from: OLD, topic: 't', as: 'plain' })).toMatchObject({ groups: null })
-    const worker = site.topic('plain').work('taken', () => {})
+    await backUp(old)
+    const site = await startSite({ url: NEW, after: old })
+    expect(await restoreOn(site, { from: OLD, topic: 't', as: 'plain' })).toMatchObject({ groups: null })
+    const worker = topicOf(site, 'plain').work('taken', () => {})
     await site.done(worker.ready())
     await site.done(worker.close())
 
     const restoreId = await site.done(
       site.admin.restores.start({ from: OLD, topic: 't', as: 'copy', groups: true }),
     )
-    await site.virtual.until(() => [...coordinatorOf(site).groupViews()].length > 0)
-    expect(site.image.topicIds.has('copy')).toBe(false)
-    await site.restartAll()
+    await site.until(() => [...coordinatorOf(site).groupViews()].length > 0)
+    expect(imageOf(site).topicIds.has('copy')).toBe(false)
+    await restartAll(site)
     expect(await site.done(site.admin.restores.wait(restoreId))).toMatchObject({
       groups: { count: 1, names: ['readers'] },
       warnings: [expect.stringMatching(/not restored: taken\. .*share group/)],
     })
     expect(await offsetsOf(site, 'readers')).toEqual(['copy 7'])
-    const { topicId } = topicNamed(site.image, 'copy')
+    const { topicId } = topicNamed(imageOf(site), 'copy')
     expect(
       await codeOf(site, () => coordinatorOf(site).shareGroups.restoreProgress('readers', topicId, [])),
     ).toBe('UNKNOWN_TOPIC_ID')
   })
 
   it('a caller who may not read a group, or damaged offsets -> the topic comes back with a warning; on request, refused', async () => {
-    const site = await Site.start({ url: OLD, settings: { login: 'required', authorizer: 'on' } })
-    await site.fill('t')
+    const site = await startSite({ url: OLD, settings: { login: 'required', authorizer: 'on' } })
+    await fillTopic(site, 't')
     await setOffset(site, 'readers', 't', 7)
-    await site.backUp()
+    await backUp(site)
     await site.done(site.admin.users.create({ name: 'ops', password: 'secret' }))
     await site.done(site.admin.acls.add({ principal: 'User:ops', operation: 'alter', resource: 'cluster' }))
     await site.done(site.admin.deleteTopic('t'))
-    const { restores } = site.virtual.cluster.client({
+    const { restores } = site.cluster.client({
       options: { auth: { user: 'ops', password: 'secret' } },
     }).client.admin
     expect(await codeOf(site, () => restores.start({ topic: 't', groups: true }))).toBe(
@@ -252,9 +266,9 @@ describe('the groups of a restored topic', () => {
       warnings: [expect.stringContaining('group "readers"')],
     })
 
-    for (const key of site.dataKeys('__consumer_offsets')) site.bucket(OLD).remove(key)
-    await site.restartAll()
-    expect(await site.restore({ topic: 't', as: 'copy', groups: true })).toMatchObject({
+    for (const key of dataKeysOf(site, '__consumer_offsets')) bucketOf(site, OLD).remove(key)
+    await restartAll(site)
+    expect(await restoreOn(site, { topic: 't', as: 'copy', groups: true })).toMatchObject({
       groups: { count: 0 },
       warnings: [expect.stringContaining('is damaged')],
     })

@@ -1,25 +1,37 @@
 import { describe, expect, it } from 'vitest'
 import { topicNamed } from '../../../../src/core/metadata/cluster-image.ts'
-import { NEW, OLD, Site, writeTransactions } from './site.ts'
+import {
+  backUp,
+  bucketOf,
+  fillTopic,
+  imageOf,
+  NEW,
+  OLD,
+  restartAll,
+  restoreOn,
+  startSite,
+  topicOf,
+  writeTransactions,
+} from './site.ts'
 
 async function backedUp() {
-  const old = await Site.start({ url: OLD })
-  await old.fill('t', { 'key.index': 'true' }, 2)
-  const kept = await old.done(old.topic('t').append('ada', ['kept'], { id: 'kept' }))
+  const old = await startSite({ url: OLD })
+  await fillTopic(old, 't', { 'key.index': 'true' }, 2)
+  const kept = await old.done(topicOf(old, 't').append('ada', ['kept'], { id: 'kept' }))
   await writeTransactions(old, ['t'])
-  await old.backUp()
-  const lost = await old.done(old.topic('t').append('ada', ['lost'], { id: 'lost' }))
+  await backUp(old)
+  const lost = await old.done(topicOf(old, 't').append('ada', ['lost'], { id: 'lost' }))
   return { old, kept, lost }
 }
 
 describe('the restore of an indexed topic', () => {
   it('KEY-07: into a new cluster, asked to stay in place -> downloaded, with its values and ids; old versions match nothing', async () => {
     const { old, kept, lost } = await backedUp()
-    const site = await Site.start({ url: NEW, nodes: 3, after: old })
-    const { warnings } = await site.restore({ from: OLD, download: false })
+    const site = await startSite({ url: NEW, nodes: 3, after: old })
+    const { warnings } = await restoreOn(site, { from: OLD, download: false })
     expect(warnings.join()).toContain('A key index needs the whole log on disk')
     expect((await site.done(site.admin.describeTopic('t'))).configs).toEqual({ 'key.index': 'true' })
-    const topic = site.topic('t')
+    const topic = topicOf(site, 't')
     const found = await site.done(
       Promise.all(['ada', 'committed', 'aborted', 'open', 'later'].map((key) => topic.get(key))),
     )
@@ -34,24 +46,24 @@ describe('the restore of an indexed topic', () => {
     await expect(site.done(topic.append('ada', ['no'], { ifVersion: lost.version }))).rejects.toMatchObject({
       code: 'INVALID_TOKEN',
     })
-    await site.restartAll()
+    await restartAll(site)
     expect(await site.done(topic.get('ada'))).toMatchObject({ value: 'new' })
   })
 
   it('jobs with ids -> the new cluster has their states, and publishes the delayed one', async () => {
-    const old = await Site.start({ url: OLD })
-    await old.done(old.topic('t').create({ queue: true, keyIndex: true }))
+    const old = await startSite({ url: OLD })
+    await old.done(topicOf(old, 't').create({ queue: true, keyIndex: true }))
     const jobs = [{ id: 'waiting' }, { id: 'cancelled' }, { id: 'delayed', delay: 30_000 }]
-    await old.done(old.topic('t').sendAll(jobs.map((job) => ({ ...job, value: job.id }))))
+    await old.done(topicOf(old, 't').sendAll(jobs.map((job) => ({ ...job, value: job.id }))))
     await old.done(old.admin.queues.reset({ queue: 'q', topics: ['t'], to: 'beginning' }))
-    await old.done(old.topic('t').job({ queue: 'q', id: 'cancelled' }).cancel())
-    await old.backUp()
-    const site = await Site.start({ url: NEW, after: old })
-    await site.restore({ from: OLD })
+    await old.done(topicOf(old, 't').job({ queue: 'q', id: 'cancelled' }).cancel())
+    await backUp(old)
+    const site = await startSite({ url: NEW, after: old })
+    await restoreOn(site, { from: OLD })
     for (const { id } of jobs)
-      expect((await site.done(site.topic('t').job({ queue: 'q', id }).status())).state).toBe(id)
+      expect((await site.done(topicOf(site, 't').job({ queue: 'q', id }).status())).state).toBe(id)
     const started: unknown[] = []
-    await site.done(site.topic('t').work('q', ({ id }) => started.push(id), { limit: 2 }).done)
+    await site.done(topicOf(site, 't').work('q', ({ id }) => started.push(id), { limit: 2 }).done)
     expect(started).toEqual(['waiting', 'delayed'])
   })
 
@@ -62,15 +74,15 @@ describe('the restore of an indexed topic', () => {
       string,
       string
     >[])
-      await expect(site.restore({ topic: 't', configs })).rejects.toMatchObject({ code: 'INVALID_CONFIG' })
+      await expect(restoreOn(site, { topic: 't', configs })).rejects.toMatchObject({ code: 'INVALID_CONFIG' })
     let isStuck = true
-    site.bucket(OLD).intercept = ({ operation, key }) =>
-      isStuck && operation === 'get' && site.image.topicIds.has('t') && /\/0{20}-.*\.log$/.test(key)
+    bucketOf(site, OLD).intercept = ({ operation, key }) =>
+      isStuck && operation === 'get' && imageOf(site).topicIds.has('t') && /\/0{20}-.*\.log$/.test(key)
         ? { outcome: 'down' }
         : undefined
     await site.done(site.admin.restores.start({ topic: 't' }))
-    await site.virtual.until(() => site.image.topicIds.has('t'))
-    const topic = site.topic('t')
+    await site.until(() => imageOf(site).topicIds.has('t'))
+    const topic = topicOf(site, 't')
     await expect(site.done(topic.get('ada', { timeout: '3s' }))).rejects.toThrow(/is loading this partition/)
     await expect(site.done(topic.append('ada', ['no'], { ifVersion: null, timeout: '3s' }))).rejects.toThrow(
       /is loading this partition/,
@@ -89,19 +101,19 @@ describe('the restore of an indexed topic', () => {
 it('an indexed topic, restored where the default retention is short -> it gets no limit', async () => {
   const { old: site } = await backedUp()
   await site.done(site.admin.brokers.alterConfigs({ broker: null, set: { 'log.retention.ms': '1000' } }))
-  await site.restore({ topic: 't', as: 'copy' })
-  expect(Number(topicNamed(site.image, 'copy').configs.get('retention.ms'))).toBe(-1)
+  await restoreOn(site, { topic: 't', as: 'copy' })
+  expect(Number(topicNamed(imageOf(site), 'copy').configs.get('retention.ms'))).toBe(-1)
 })
 
 it('topics in which a key may have been erased after the backup -> only another cluster warns of those, with the remedy', async () => {
-  const old = await Site.start({ url: OLD })
-  await old.fill('indexed', { 'key.index': 'true' }, 1)
+  const old = await startSite({ url: OLD })
+  await fillTopic(old, 'indexed', { 'key.index': 'true' }, 1)
   for (const name of ['plain', 'dlq.indexed.g', 'dlq.plain.g'])
-    await old.done(old.topic(name).create({ partitions: 1 }))
-  await old.backUp()
-  expect((await old.restore({ topic: 'indexed', as: 'copy' })).warnings).toEqual([])
-  const site = await Site.start({ url: null, after: old })
-  const warningsOf = async (topic: string) => (await site.restore({ from: OLD, topic })).warnings
+    await old.done(topicOf(old, name).create({ partitions: 1 }))
+  await backUp(old)
+  expect((await restoreOn(old, { topic: 'indexed', as: 'copy' })).warnings).toEqual([])
+  const site = await startSite({ url: null, after: old })
+  const warningsOf = async (topic: string) => (await restoreOn(site, { from: OLD, topic })).warnings
   expect(await warningsOf('indexed')).toEqual([
     expect.stringMatching(/erased after the backup.*vltava erase.*: indexed\.$/),
   ])
@@ -112,11 +124,11 @@ it('topics in which a key may have been erased after the backup -> only another 
 })
 
 it('a topic gets its key index and an erasure after the backup -> its restore is refused', async () => {
-  const site = await Site.start({ url: OLD })
-  await site.fill('t')
-  await site.backUp()
+  const site = await startSite({ url: OLD })
+  await fillTopic(site, 't')
+  await backUp(site)
   await site.done(site.admin.alterConfigs({ topic: 't', set: { 'key.index': 'true' } }))
-  await site.virtual.pass(5_000)
-  await site.done(site.topic('t').erase('ada'))
-  await expect(site.restore({ topic: 't', as: 'copy' })).rejects.toThrow('the topic has no key index')
+  await site.pass(5_000)
+  await site.done(topicOf(site, 't').erase('ada'))
+  await expect(restoreOn(site, { topic: 't', as: 'copy' })).rejects.toThrow('the topic has no key index')
 })

@@ -20,7 +20,8 @@ import { MemoryProcess } from '../../../../src/testing/process/memory-process.ts
 import { RecordingLog } from '../../../../src/testing/process/recording-log.ts'
 import { clusterOf, id128, partition, TOPIC, withTopic } from '../../../core/metadata/cluster-fixture.ts'
 import { cpu } from '../../../formats/record/batches.ts'
-import { CLUSTER, DIRECTORY, StoredLog, toArray } from '../../../io/object-storage/log/stored-log.ts'
+import { CLUSTER, DIRECTORY, StoredLog } from '../../../io/object-storage/log/stored-log.ts'
+import { toArray } from '../../../support/promises.ts'
 
 const INTERVAL_MS = 10_000
 const DELAY_MS = 2_000

@@ -3,84 +3,85 @@ import { workerTopicGrants } from '../../../../src/client/common/acl-shorthands.
 import { topicNamed } from '../../../../src/core/metadata/cluster-image.ts'
 import { text } from '../../../../src/index.ts'
 import { RecordingLog } from '../../../../src/testing/process/recording-log.ts'
-import { Stage, WAIT } from './stage.ts'
+import { backUp, imageOf, restoreOn, sendText, topicOf } from '../../object-storage/restore/site.ts'
+import { RetainedJobs, WAIT } from './retained-jobs.ts'
 
-const waits = ({ site }: Stage, topic: string): boolean => topicNamed(site.image, topic).configs.has(WAIT)
+const waits = ({ site }: RetainedJobs, topic: string): boolean =>
+  topicNamed(imageOf(site), topic).configs.has(WAIT)
 const warnedTopics = (log: RecordingLog): unknown[] =>
   log.events.filter(({ event }) => event === 'jobs-can-expire').map(({ fields }) => fields['topic'])
 
 describe('create({ queue: true })', () => {
   it('ifNotExists -> accepts only a topic that waits, and names the remedy', async () => {
-    const stage = await Stage.start()
-    const { site } = stage
-    const create = () => site.done(site.topic('plain').create({ queue: true, ifNotExists: true }))
-    const created = await site.done(site.topic('plain').create())
+    const retained = await RetainedJobs.start()
+    const { site } = retained
+    const create = () => site.done(topicOf(site, 'plain').create({ queue: true, ifNotExists: true }))
+    const created = await site.done(topicOf(site, 'plain').create())
     await expect(create()).rejects.toMatchObject({
       code: 'INVALID_CONFIG',
       message: expect.stringContaining(`vltava config alter --topic plain --set ${WAIT}=true`),
     })
-    await stage.configure({ [WAIT]: 'true' }, 'plain')
+    await retained.configure({ [WAIT]: 'true' }, 'plain')
     expect(await create()).toEqual(created)
   })
 
   it('options that contradict it -> refused', async () => {
-    const { site } = await Stage.start()
+    const { site } = await RetainedJobs.start()
     for (const [options, code] of [
       [{ compact: true }, 'INVALID_ARGUMENT'],
       [{ configs: { [WAIT]: 'false' } }, 'INVALID_ARGUMENT'],
       [{ configs: { 'cleanup.policy': 'compact' } }, 'INVALID_CONFIG'],
     ] as const)
-      await expect(site.done(site.topic('t').create({ queue: true, ...options }))).rejects.toMatchObject({
+      await expect(site.done(topicOf(site, 't').create({ queue: true, ...options }))).rejects.toMatchObject({
         code,
       })
   })
 
   it('a restore sets it on a compacted topic -> refused', async () => {
-    const { site } = await Stage.start({ url: 'memory://old' })
-    await site.done(site.topic('t').create({ compact: true }))
-    await site.backUp()
-    await expect(site.restore({ topic: 't', as: 'u', configs: { [WAIT]: 'true' } })).rejects.toThrow(
+    const { site } = await RetainedJobs.start({ url: 'memory://old' })
+    await site.done(topicOf(site, 't').create({ compact: true }))
+    await backUp(site)
+    await expect(restoreOn(site, { topic: 't', as: 'u', configs: { [WAIT]: 'true' } })).rejects.toThrow(
       'cannot both wait',
     )
-    expect(site.image.restores.size).toBe(0)
+    expect(imageOf(site).restores.size).toBe(0)
   })
 })
 
 describe('the topics of a worker', () => {
   it("a queue's retry topic -> waits until the queue is deleted, and never for a consumer group", async () => {
-    const stage = await Stage.start()
-    const { site } = stage
+    const retained = await RetainedJobs.start()
+    const { site } = retained
     const retry = 'retry.jobs.a'
-    await stage.drain('a')
+    await retained.drain('a')
     await site.done(
-      site
-        .topic('jobs')
+      topicOf(site, 'jobs')
         .consume('g', () => {}, { deadLetter: true })
         .ready(),
     )
-    expect([retry, 'dlq.jobs.a', 'retry.jobs.g'].map((topic) => waits(stage, topic))).toEqual([
+    expect([retry, 'dlq.jobs.a', 'retry.jobs.g'].map((topic) => waits(retained, topic))).toEqual([
       true,
       false,
       false,
     ])
-    await stage.configure({ 'retention.ms': '1' }, retry)
-    await site.send(retry, 'finished')
-    await stage.drain('a')
-    await site.send(retry, 'waiting')
-    expect(await stage.starts(0, retry)).toEqual([1])
+    await retained.configure({ 'retention.ms': '1' }, retry)
+    await sendText(site, retry, 'finished')
+    await retained.drain('a')
+    await sendText(site, retry, 'waiting')
+    expect(await retained.starts(0, retry)).toEqual([1])
     await site.done(site.admin.queues.delete('a'))
-    expect(await stage.starts(0, retry)).toEqual([2])
+    expect(await retained.starts(0, retry)).toEqual([2])
     await site.done(site.admin.groups.reset({ group: 'a', topics: [retry], to: 'end' }))
-    await site.send(retry, 'of the group')
-    expect(await stage.starts(0, retry)).toEqual([3])
+    await sendText(site, retry, 'of the group')
+    expect(await retained.starts(0, retry)).toEqual([3])
   })
 
   it("only a worker's ACLs -> the retry topic waits, and a topic that does not gets one warning", async () => {
-    const stage = await Stage.start({ settings: { login: 'required', authorizer: 'on' } })
-    const { site } = stage
+    const retained = await RetainedJobs.start({ settings: { login: 'required', authorizer: 'on' } })
+    const { site } = retained
     const auth = { user: 'ann', password: 'a long enough password' }
-    await site.done(site.topic('plain').create({ retention: '7d' }))
-    await site.done(site.topic('unlimited').create())
+    await site.done(topicOf(site, 'plain').create({ retention: '7d' }))
+    await site.done(topicOf(site, 'unlimited').create())
     await site.done(site.admin.users.create({ name: auth.user, password: auth.password }))
     const reads = (
       [
@@ -96,7 +97,7 @@ describe('the topics of a worker', () => {
       ),
     )
     const log = new RecordingLog()
-    const { client } = site.virtual.cluster.client({ options: { auth, log } })
+    const { client } = site.cluster.client({ options: { auth, log } })
     for (const topic of ['jobs', 'unlimited', 'plain', 'plain'])
       await site.done(
         client
@@ -105,6 +106,6 @@ describe('the topics of a worker', () => {
           .ready(),
       )
     expect(warnedTopics(log)).toEqual(['plain'])
-    expect(waits(stage, 'retry.plain.a')).toBe(true)
+    expect(waits(retained, 'retry.plain.a')).toBe(true)
   })
 })

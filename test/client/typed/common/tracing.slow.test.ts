@@ -1,4 +1,5 @@
 // Runs against the real SDK, which registers itself for the whole process.
+
 import * as api from '@opentelemetry/api'
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node'
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
@@ -8,8 +9,9 @@ import { text } from '../../../../src/client/typed/codecs/schema-codecs.ts'
 import { Tracing } from '../../../../src/client/typed/common/tracing.ts'
 import { isTracingSdkRegistered as isSdkRegistered } from '../../../../src/io/platform/web/open-telemetry-sdk.ts'
 import { startCluster } from '../../../../src/testing/index.ts'
+import { toArray } from '../../../support/promises.ts'
 import { logOfWarnings } from '../../groups/stage.ts'
-import { ordersOf, toArray, withIds } from '../stage.ts'
+import { ordersOf, withIds } from '../stage.ts'
 
 function startSdk() {
   const exporter = new InMemorySpanExporter()

@@ -10,31 +10,25 @@ import {
   type SendOptions,
   type Topic,
 } from '../../../../src/index.ts'
-import { errorOf } from '../../groups/stage.ts'
+import { errorOf, never, toArray } from '../../../support/promises.ts'
 import {
   connectionLost,
   increment,
-  type KeyStage,
+  type KeyScene,
   playKeys,
   range,
   storedValues,
   tap,
-} from '../../keys/stage.ts'
-import { toArray } from '../stage.ts'
+} from '../../keys/scene.ts'
 
 const SMALL = { settings: { 'transaction.state.log.num.partitions': 1 } }
 const STUCK = -1
 /** Two such records do not fit into the smallest buffer. */
 const LARGE = { padding: 'x'.repeat(40_000) }
-const never = (): Promise<never> => new Promise(() => {})
 
 /** The topic through a new client. Its codec never returns for STUCK. */
-function writerOf(
-  { virtual, sleep }: KeyStage,
-  codecMs: (() => number) | null,
-  options: ProducerOptions = {},
-) {
-  const { client } = virtual.cluster.client()
+function writerOf({ stage, sleep }: KeyScene, codecMs: (() => number) | null, options: ProducerOptions = {}) {
+  const client = stage.newClient()
   const producer = client.producer(options)
   const encode = (value: number) => {
     if (value === STUCK) return never()
@@ -44,7 +38,7 @@ function writerOf(
   return { client, producer, topic: client.topic('t', { value: { encode, decode }, producer }) }
 }
 
-const historyOf = async ({ numbers }: KeyStage, key: string) =>
+const historyOf = async ({ numbers }: KeyScene, key: string) =>
   (await toArray(numbers.records({ keys: [key], follow: false }))).map(({ value }) => value)
 
 interface Call {
@@ -92,12 +86,12 @@ describe('every writing method', () => {
     ['a full buffer', 'close'],
     ['a full buffer', 'abort'],
   ])('behind %s, then %s -> stored in order, or certainly not', (obstacle, event) =>
-    playKeys(SMALL, async (stage) => {
+    playKeys(SMALL, async (scene) => {
       const isAborted = event === 'abort'
       for (const [key, method] of METHODS) {
-        if (key === 'cancelTimer') await stage.numbers.send(0, { timerId: key, delay: '1h' })
+        if (key === 'cancelTimer') await scene.numbers.send(0, { timerId: key, delay: '1h' })
         const isFull = obstacle === 'a full buffer'
-        const { client, topic } = writerOf(stage, isFull ? null : () => 50, { bufferBytes: 65_536 })
+        const { client, topic } = writerOf(scene, isFull ? null : () => 50, { bufferBytes: 65_536 })
         const controller = new AbortController()
         const calls = [
           topic.sendAll([1, 2].map((value) => ({ key, value, headers: isFull ? LARGE : {} }))),
@@ -111,11 +105,11 @@ describe('every writing method', () => {
         const outcome = isAborted ? { code: 'ABORTED', definite: true } : null
         expect(await Promise.all(calls), key).toMatchObject([null, outcome])
         expect((await errorOf(method({ client, topic, key, value: 5 })))?.code, key).toBe('CLOSED')
-        const history = await historyOf(stage, key)
+        const history = await historyOf(scene, key)
         if (key in IN_TRANSACTION) history.sort((a, b) => a! - b!)
         expect(history, key).toEqual(isAborted ? [1, 2, 4] : key in TIMERS ? [1, 2] : [1, 2, 3])
       }
-      const { timers } = await stage.numbers.listTimers()
+      const { timers } = await scene.numbers.listTimers()
       expect(timers.map(({ timerId }) => timerId).sort()).toEqual(
         isAborted ? ['cancelTimer'] : ['delayed send', 'delayed sendAll', 'schedule'],
       )
@@ -125,12 +119,12 @@ describe('every writing method', () => {
   it.each(['ABORTED', 'CLOSED'])(
     'a codec that never returns, then %s -> a definite error, and nothing hangs',
     (code) =>
-      playKeys(SMALL, async (stage) => {
+      playKeys(SMALL, async (scene) => {
         for (const [key, method] of METHODS.filter(([name]) => name !== 'cancelTimer')) {
-          const { client, topic } = writerOf(stage, null)
+          const { client, topic } = writerOf(scene, null)
           const controller = new AbortController()
           const stuck = errorOf(method({ client, topic, key, value: STUCK, signal: controller.signal }))
-          await stage.sleep(100)
+          await scene.sleep(100)
           const later = errorOf(topic.send(1, { key }))
           if (code === 'ABORTED') controller.abort()
           else await client.close({ timeoutMs: 100 })
@@ -141,8 +135,8 @@ describe('every writing method', () => {
   )
 
   it('a codec that never returns, without a signal -> that send times out, and the next is stored', () =>
-    playKeys({}, async (stage) => {
-      const { topic } = writerOf(stage, null)
+    playKeys({}, async (scene) => {
+      const { topic } = writerOf(scene, null)
       expect(await Promise.all([topic.send(STUCK), topic.send(1)].map(errorOf))).toMatchObject([
         { code: 'REQUEST_TIMED_OUT', definite: true, message: expect.stringContaining('the codec') },
         null,
@@ -152,11 +146,11 @@ describe('every writing method', () => {
   it.each(['flush', 'close'] as const)(
     "%s of the topic's producer -> includes a send that waits for its codec",
     (call) =>
-      playKeys({}, async (stage) => {
-        const { topic, producer } = writerOf(stage, () => 1_000, { lingerMs: 60_000 })
+      playKeys({}, async (scene) => {
+        const { topic, producer } = writerOf(scene, () => 1_000, { lingerMs: 60_000 })
         const sending = topic.send(1)
         await producer[call]()
-        expect(await storedValues(stage.numbers)).toEqual([1])
+        expect(await storedValues(scene.numbers)).toEqual([1])
         await sending
       }),
   )
@@ -166,9 +160,9 @@ describe('a key that changes engines', () => {
   it.each([1, 2, 3, 4])(
     'seed %i: random methods, aborts and lost appends -> each key in the order of the calls',
     (seed) =>
-      playKeys({ seed, partitions: 2 }, async (stage) => {
+      playKeys({ seed, partitions: 2 }, async (scene) => {
         const random = seededRandom(seed)
-        const writer = writerOf(stage, seed % 2 === 0 ? null : () => random.below(10), {
+        const writer = writerOf(scene, seed % 2 === 0 ? null : () => random.below(10), {
           lingerMs: seed > 2 ? 20 : 0,
         })
         const { next } = tap(append)
@@ -180,20 +174,20 @@ describe('a key that changes engines', () => {
           const controller = new AbortController()
           const call = { ...writer, key: `k${value % 3}`, value, signal: controller.signal }
           calls.push(errorOf(methods[random.below(methods.length)]!(call)))
-          if (random.below(3) === 0) await stage.sleep(random.below(20))
+          if (random.below(3) === 0) await scene.sleep(random.below(20))
           if (value % 10 === 0) controller.abort()
         }
         await Promise.all([...calls, writer.client.close()])
         for (const k of range(3))
-          expect((await historyOf(stage, `k${k}`)).filter((value) => value! % 10 !== 0)).toEqual(
+          expect((await historyOf(scene, `k${k}`)).filter((value) => value! % 10 !== 0)).toEqual(
             range(120).filter((value) => value % 3 === k && value % 10 !== 0),
           )
       }),
   )
 
   it('sends that linger or wait for buffer space, then appends and an update -> in order, without the linger', () =>
-    playKeys({}, async (stage) => {
-      const { topic } = writerOf(stage, null, { lingerMs: 60_000, bufferBytes: 65_536, batchBytes: 512 })
+    playKeys({}, async (scene) => {
+      const { topic } = writerOf(scene, null, { lingerMs: 60_000, bufferBytes: 65_536, batchBytes: 512 })
       await Promise.all([
         ...[1, 2].map((value) => topic.send(value, { key: 'a', headers: LARGE })),
         topic.append('a', [3]),
@@ -201,7 +195,7 @@ describe('a key that changes engines', () => {
         topic.append('a', [5]),
         topic.update('a', increment, { attempts: 1 }),
       ])
-      expect(await historyOf(stage, 'a')).toEqual([1, 2, 3, 4, 5, 6])
+      expect(await historyOf(scene, 'a')).toEqual([1, 2, 3, 4, 5, 6])
     }))
 
   it('its append waits for a transaction -> that and other appends go on, and plain sends keep their order', () =>
@@ -221,7 +215,7 @@ describe('a key that changes engines', () => {
       expect(await storedValues(numbers)).toEqual([1, 2, null, 4, 5, 6])
     }))
 
-  it.each<[string, (numbers: KeyStage['numbers']) => Promise<unknown>]>([
+  it.each<[string, (numbers: KeyScene['numbers']) => Promise<unknown>]>([
     ['a send of another key', (numbers) => numbers.send(2, { key: 'c' })],
     ['a send without a key', (numbers) => numbers.send(2)],
     ['a sendAll', (numbers) => numbers.sendAll([{ key: 'c', value: 2 }])],
@@ -282,8 +276,8 @@ describe('a key that changes engines', () => {
     }))
 
   it('close during a sendAll with ids and no keys that exceeds its window, behind a plain send -> all are stored', () =>
-    playKeys({}, async (stage) => {
-      const { client, topic } = writerOf(stage, null)
+    playKeys({}, async (scene) => {
+      const { client, topic } = writerOf(scene, null)
       const records = range(110).map((value) => ({ value, id: `${value}`, headers: LARGE }))
       const [, receipts] = await Promise.all([topic.send(0), topic.sendAll(records), client.close()])
       expect(new Set(receipts.map(({ offset }) => offset)).size).toBe(110)
@@ -306,8 +300,8 @@ describe('a key that changes engines', () => {
 
 describe('the timeout of a plain send', () => {
   it('runs out in the codec, a transaction, a batch or a full buffer -> definite unless it is in a batch', () =>
-    playKeys(SMALL, async (stage) => {
-      const { client, topic } = writerOf(stage, null, { bufferBytes: 65_536 })
+    playKeys(SMALL, async (scene) => {
+      const { client, topic } = writerOf(scene, null, { bufferBytes: 65_536 })
       const options = { timeout: '1s', headers: LARGE } as const
       const definite = { code: 'REQUEST_TIMED_OUT', definite: true }
       expect((await errorOf(topic.send(0, { timeout: 1 })))?.message).toContain('"timeout" must be')
@@ -317,12 +311,12 @@ describe('the timeout of a plain send', () => {
         cause: definite,
       })
       await topic.send(1, options)
-      const leader = stage.virtual.cluster.node(stage.leader)
+      const leader = scene.stage.node(scene.leader)
       leader.pause()
       const errors = await Promise.all([2, 3].map((value) => errorOf(topic.send(value, options))))
       expect(errors).toMatchObject([{ ...definite, definite: false }, definite])
       leader.resume()
       await topic.send(4)
-      expect(await storedValues(stage.numbers)).toEqual([1, 2, 4])
+      expect(await storedValues(scene.numbers)).toEqual([1, 2, 4])
     }))
 })

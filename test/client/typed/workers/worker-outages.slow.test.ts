@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { type Client, VltavaError } from '../../../../src/index.ts'
-import { errorOf } from '../../groups/stage.ts'
+import { errorOf } from '../../../support/promises.ts'
 import { Requests, textTopic, valuesOf, withTransactions } from '../../transactions/stage.ts'
 
 const OPTIONS = { from: 'beginning', deadLetter: true } as const

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { bytes } from '../../../../src/index.ts'
-import { errorOf, logOfWarnings, staged } from '../../groups/stage.ts'
+import { errorOf } from '../../../support/promises.ts'
+import { logOfWarnings, staged } from '../../groups/stage.ts'
 import { ordersOf } from '../stage.ts'
 import { expectStoppedAtOnce, FROM_START, topicNames } from './stage.ts'
 

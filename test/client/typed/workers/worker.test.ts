@@ -5,7 +5,8 @@ import {
   type WorkerHandler,
   type WorkerRecord,
 } from '../../../../src/index.ts'
-import { errorOf, never, staged } from '../../groups/stage.ts'
+import { errorOf, never } from '../../../support/promises.ts'
+import { staged } from '../../groups/stage.ts'
 import { lettersIn, ordersOf, withIds } from '../stage.ts'
 import { expectStoppedAtOnce, FROM_START, topicNames } from './stage.ts'
 

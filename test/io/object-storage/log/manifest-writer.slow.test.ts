@@ -7,7 +7,8 @@ import { replaceObjects, type WrittenObject } from '../../../../src/io/object-st
 import { leavesOf, RangeCheck } from '../../../../src/io/object-storage/log/range-check.ts'
 import { MANIFEST_FAN_OUT } from '../../../../src/model/object-storage/object-limits.ts'
 import { emptyRange } from '../../../../src/model/object-storage/remote-log.ts'
-import { DIRECTORY, KIB, StoredLog, toArray } from './stored-log.ts'
+import { toArray } from '../../../support/promises.ts'
+import { DIRECTORY, KIB, StoredLog } from './stored-log.ts'
 
 test.each([1, 2, 3])(
   'OBJ-07: updateRange: random appends, trims and elections (seed %i) -> each object counts once, and old ranges stay readable',

@@ -4,7 +4,8 @@ import { PartitionObjects } from '../../../../src/io/object-storage/log/partitio
 import { verifyObject } from '../../../../src/io/object-storage/log/range-check.ts'
 import { MemoryObjectStore } from '../../../../src/io/object-storage/store/memory-store.ts'
 import { cpu, utf8 } from '../../../formats/record/batches.ts'
-import { DAMAGED, DIRECTORY, MIB, StoredLog, toArray, UNAVAILABLE } from './stored-log.ts'
+import { toArray } from '../../../support/promises.ts'
+import { DAMAGED, DIRECTORY, MIB, StoredLog, UNAVAILABLE } from './stored-log.ts'
 
 /** Seven objects under three manifests, and nothing else. */
 async function storedLog(): Promise<StoredLog> {

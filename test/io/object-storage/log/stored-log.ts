@@ -1,4 +1,5 @@
 // A log in memory, and its objects in a store on virtual time.
+
 import { seededRandom } from '../../../../src/base/random.ts'
 import type { AbortedTransaction } from '../../../../src/core/log/aborted-transactions.ts'
 import { partitionDirectory, type WriterTag } from '../../../../src/core/object-storage/object-names.ts'
@@ -25,6 +26,7 @@ import { emptyRange, type RemoteRange } from '../../../../src/model/object-stora
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
 import { id128, TOPIC } from '../../../core/metadata/cluster-fixture.ts'
 import { batchOf, TIME_MS } from '../../../formats/record/batches.ts'
+import { toArray } from '../../../support/promises.ts'
 
 export const KIB = 1024
 export const MIB = 1024 * KIB
@@ -154,10 +156,4 @@ export class StoredLog {
   pass(ms: number): Promise<void> {
     return this.run(new Promise<void>((resolve) => this.clock.setTimer(ms, resolve)))
   }
-}
-
-export async function toArray<T>(items: AsyncIterable<T>): Promise<T[]> {
-  const all: T[] = []
-  for await (const item of items) all.push(item)
-  return all
 }

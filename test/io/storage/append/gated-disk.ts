@@ -1,4 +1,5 @@
 // An in-memory disk whose operations a test holds back, lets go and makes fail, one by one.
+
 import { type Deferred, deferred } from '../../../../src/base/async/deferred.ts'
 import type {
   FileOperation,
@@ -6,6 +7,7 @@ import type {
   InjectedFault,
   MemoryFileSystem,
 } from '../../../../src/io/storage/files/memory-file-system.ts'
+import { nextTurn } from '../../../support/promises.ts'
 import { memoryDisk } from '../memory-disk.ts'
 
 export interface OperationPattern {
@@ -59,7 +61,7 @@ export class GatedDisk {
     if (index < 0) throw new Error(`no ${pattern.kind} is held back`)
     const [held] = this.#held.splice(index, 1)
     held!.gate.resolve(fault)
-    await settled()
+    await nextTurn()
   }
 
   /** Holds back nothing new; what is held stays so. */
@@ -95,11 +97,6 @@ export class GatedDisk {
 
 function matches(operation: FileOperation, { kind, path = '' }: OperationPattern): boolean {
   return operation.kind === kind && operation.path.endsWith(path)
-}
-
-/** Resolves when everything that promises alone can do has been done: the in-memory disk waits for nothing else. */
-export function settled(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve))
 }
 
 export function eio(): Error {

@@ -4,6 +4,7 @@ import { LOG_SETTINGS_DEFAULT } from '../../../../src/io/storage/partition-log/l
 import { openLog } from '../../../../src/io/storage/partition-log/log-loader.ts'
 import type { VltavaError } from '../../../../src/model/errors.ts'
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
+import { nextTurn } from '../../../support/promises.ts'
 import {
   batchOf,
   LOG_PATH,
@@ -15,7 +16,7 @@ import {
   stamped,
   textsOf,
 } from '../fixtures.ts'
-import { eio, GatedDisk, settled } from './gated-disk.ts'
+import { eio, GatedDisk } from './gated-disk.ts'
 
 const WRITE = { kind: 'write', path: '.log' } as const
 const SYNC = { kind: 'sync', path: '.log' } as const
@@ -51,7 +52,7 @@ describe('group commit', () => {
     for (const text of ['A', 'B', 'C']) {
       log.coalesceAppends()
       append(log, text)
-      await settled()
+      await nextTurn()
     }
     clock.runPending()
     await log.flush()
@@ -139,7 +140,7 @@ describe('group commit', () => {
     }
     gated.hold(SYNC)
     for (const log of logs) await append(log, 'A').written
-    await settled()
+    await nextTurn()
     expect(gated.heldCount(SYNC)).toBe(2)
     for (let flushed = 1; flushed <= 5; flushed++) {
       await gated.release(SYNC)
@@ -157,7 +158,7 @@ describe('group commit', () => {
     const writes = paths.map((path) =>
       new AtomicFile({ ...environment, path, format: 'test', version: 1 }).write(path),
     )
-    await settled()
+    await nextTurn()
     expect(gated.heldCount({ kind: 'sync' })).toBe(2)
     for (let i = 0; i < 6; i++) await gated.release({ kind: 'sync' })
     await Promise.all(writes)
@@ -168,19 +169,19 @@ describe('group commit', () => {
     const before = gated.count(SYNC)
     await append(log, 'A').written
     await append(log, 'B').written
-    await settled()
+    await nextTurn()
     expect(gated.count(SYNC)).toBe(before)
     await append(log, 'C').written
-    await settled()
+    await nextTurn()
     expect(flushed).toEqual([3])
     await append(log, 'D').written
     await log.flush()
     expect(flushed).toEqual([3, 4])
     await append(log, 'E').written
-    await settled()
+    await nextTurn()
     expect(flushed).toEqual([3, 4])
     log.updateSettings(LOG_SETTINGS_DEFAULT)
-    await settled()
+    await nextTurn()
     expect(flushed).toEqual([3, 4, 5])
   })
 
@@ -193,7 +194,7 @@ describe('group commit', () => {
     await append(log, 'B').written
     gated.open()
     await flushing
-    await settled()
+    await nextTurn()
     expect(flushed).toEqual([1])
   })
 
@@ -208,7 +209,7 @@ describe('group commit', () => {
     gated.holdNoMore()
     await gated.release(SYNC)
     await truncated
-    await settled()
+    await nextTurn()
     expect(flushed).toEqual([1, 2])
   })
 
@@ -221,7 +222,7 @@ describe('group commit', () => {
       expect.objectContaining({ code: 'SERVER_BUSY', retriable: true, definite: true }),
     )
     gated.open()
-    await settled()
+    await nextTurn()
     expect(append(log, 'C').baseOffset).toBe(2)
   })
 
@@ -423,7 +424,7 @@ describe('failing disk', () => {
       const syncs = gated.count(SYNC)
       expect(() => append(log, 'more')).toThrow(expect.objectContaining({ code: 'STORAGE_ERROR' }))
       expect(await outcome(log.flush())).toBe('STORAGE_ERROR indefinite')
-      await settled()
+      await nextTurn()
       expect(gated.count(SYNC)).toBe(syncs)
       expect(log.flushedOffset).toBe(n - 1)
       expect(flushed).toEqual(Array.from({ length: n - 1 }, (_, i) => i + 1))

@@ -1,4 +1,5 @@
 // Deduplication in a log on a disk: across restarts, truncation, retention, compaction and repair.
+
 import { describe, expect, it } from 'vitest'
 import { ProducerBudget } from '../../../../src/core/log/producer-state.ts'
 import { posixError } from '../../../../src/io/storage/files/file-system.ts'
@@ -6,6 +7,7 @@ import type { FileOperation, MemoryFileSystem } from '../../../../src/io/storage
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
 import { decodeProducers } from '../../../../src/io/storage/state/producer-snapshot.ts'
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
+import { nextTurn } from '../../../support/promises.ts'
 import {
   batchOf,
   LOG_PATH,
@@ -17,7 +19,7 @@ import {
   writeFile,
 } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'
-import { GatedDisk, settled } from './gated-disk.ts'
+import { GatedDisk } from './gated-disk.ts'
 import { batchAt, copyOf, fiveBatches, open, send, specOf } from './producer-fixtures.ts'
 
 const SNAPSHOT = `${LOG_PATH}/producer-state`
@@ -69,7 +71,7 @@ describe('the producers of a log', () => {
     const log = await open(disk)
     for (let sequence = 0; sequence < 5; sequence++) {
       await send(log, sequence)
-      await settled()
+      await nextTurn()
     }
     expect(JSON.parse(new TextDecoder().decode(disk.peek(SNAPSHOT)!)).data.endOffset).toBe(4)
     const read = new Set<string>()
@@ -95,7 +97,7 @@ describe('the producers of a log', () => {
     const log = await open(gated.disk)
     gated.fail({ kind: 'write', path: 'producer-state.tmp' }, posixError('ENOSPC', SNAPSHOT), 100)
     for (const sequence of [0, 1, 2]) await send(log, sequence, { producerId: 8 })
-    await settled()
+    await nextTurn()
     if (distrusts) log.producers.forgetUncommitted(0, 6)
     await log.deleteRecordsBefore(6)
     expect(await send(await open(gated.disk.afterPowerLoss()), 1)).toBe(retry)
@@ -104,10 +106,10 @@ describe('the producers of a log', () => {
   it('STO-17: one descriptor is left, and a truncation undoes a roll -> the directory does not fail', async () => {
     const gated = new GatedDisk()
     const log = await fiveBatches(gated.disk)
-    await settled()
+    await nextTurn()
     gated.disk.descriptorsMax = 1
     gated.hold({ kind: 'write', path: 'producer-state.tmp' })
-    await Promise.all([log.truncateTo(3), settled().then(() => gated.open())])
+    await Promise.all([log.truncateTo(3), nextTurn().then(() => gated.open())])
     expect(await send(log, 3)).toBe('new at 3')
   })
 

@@ -8,7 +8,7 @@ import {
 import { type DiskSpace, posixError } from '../../../../src/io/storage/files/file-system.ts'
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
 import { RecordingLog } from '../../../../src/testing/process/recording-log.ts'
-import { settled } from '../append/gated-disk.ts'
+import { nextTurn } from '../../../support/promises.ts'
 
 const GIB = 2 ** 30
 const ENOSPC = posixError('ENOSPC', '/data/file')
@@ -52,7 +52,7 @@ async function started(settings: Partial<DiskSpaceSettings> = {}): Promise<DiskS
 
 async function pass(ms: number): Promise<void> {
   clock.advance(ms)
-  await settled()
+  await nextTurn()
 }
 
 /** The next look at the disk, which now finds this. */

@@ -1,8 +1,10 @@
 // The durability model itself: were it kinder than a disk, the crash tests would show nothing.
+
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
 import { MemoryFileSystem, randomPowerLoss } from '../../../../src/io/storage/files/memory-file-system.ts'
-import { eio, GatedDisk, settled } from '../append/gated-disk.ts'
+import { nextTurn } from '../../../support/promises.ts'
+import { eio, GatedDisk } from '../append/gated-disk.ts'
 import { readFile, writeFile } from '../fixtures.ts'
 
 async function diskWithFile(bytes: Uint8Array): Promise<MemoryFileSystem> {
@@ -167,7 +169,7 @@ describe('memory file system: sync', () => {
     const first = again.sync()
     await again.write([filled(20, 2)], 0)
     const second = again.sync()
-    await settled()
+    await nextTurn()
     gates[1]!()
     await second
     gates[0]!()
@@ -206,7 +208,7 @@ describe('memory file system: halted', () => {
     gated.open()
     handle.size().then(count, count)
     gated.disk.exists('/d').then(count, count)
-    await settled()
+    await nextTurn()
     expect(settledCount).toBe(0)
     expect(await readFile(after, '/d/f')).toEqual(new Uint8Array(0))
   })

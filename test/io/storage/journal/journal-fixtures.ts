@@ -1,4 +1,5 @@
 // A data directory with a small journal, on an in-memory disk.
+
 import type { Timer } from '../../../../src/base/clock.ts'
 import type { FileSystem } from '../../../../src/io/storage/files/file-system.ts'
 import type { JournalSettings } from '../../../../src/io/storage/journal/journal.ts'
@@ -11,7 +12,7 @@ import type { PartitionLog } from '../../../../src/io/storage/partition-log/part
 import type { TopicPartition } from '../../../../src/model/ids.ts'
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
 import { RecordingLog } from '../../../../src/testing/process/recording-log.ts'
-import { settled } from '../append/gated-disk.ts'
+import { nextTurn } from '../../../support/promises.ts'
 import { openDirectory, PATH } from '../directory-fixtures.ts'
 import { batchOf, seededRandom, segmentPath } from '../fixtures.ts'
 
@@ -75,7 +76,7 @@ export async function appendEach(
 ): Promise<void> {
   for (const text of texts) {
     await append(log, text, paddingBytes)
-    await settled()
+    await nextTurn()
   }
 }
 

@@ -1,4 +1,5 @@
 // What a start finds in the journal: torn rounds, corruption, fences and reused space.
+
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { SECTOR_BYTES } from '../../../../src/io/storage/files/file-system.ts'
 import type { MemoryFileSystem } from '../../../../src/io/storage/files/memory-file-system.ts'
@@ -8,7 +9,8 @@ import {
   RING_POSITION,
 } from '../../../../src/io/storage/journal/journal-file.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
-import { GatedDisk, settled } from '../append/gated-disk.ts'
+import { nextTurn } from '../../../support/promises.ts'
+import { GatedDisk } from '../append/gated-disk.ts'
 import { P0, P1 } from '../directory-fixtures.ts'
 import { batchOf, textsOf } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'
@@ -42,7 +44,7 @@ describe('replay', () => {
     await appendEach(log, ['a'])
     gated.hold(JOURNAL_SYNC)
     append(log, 'b').catch(() => {})
-    await settled()
+    await nextTurn()
     expect(log.flushedOffset).toBe(1)
     await gated.release(JOURNAL_SYNC)
     expect(log.flushedOffset).toBe(2)
@@ -171,7 +173,7 @@ describe('fences', () => {
     await log.appendAsLeader(batchOf({ text: 'c', paddingBytes: LARGE }), 2).written
     await appendEach(other, ['w', 'y', 'z'])
     await directory.checkpointJournal()
-    await settled()
+    await nextTurn()
     expect(log.flushedOffset).toBe(0)
   })
 })

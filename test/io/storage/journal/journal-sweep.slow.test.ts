@@ -1,5 +1,6 @@
 // Random lives of a directory with a journal, cut off at every file operation: its creation, rounds, write-backs, checkpoints, fences
 // and replays. A model knows what each log has reported as written and as flushed.
+
 import { describe, expect, it } from 'vitest'
 import type { Random } from '../../../../src/base/random.ts'
 import { posixError } from '../../../../src/io/storage/files/file-system.ts'
@@ -9,8 +10,8 @@ import {
 } from '../../../../src/io/storage/files/memory-file-system.ts'
 import { RING_POSITION } from '../../../../src/io/storage/journal/journal-file.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
+import { nextTurn } from '../../../support/promises.ts'
 import { sweepSeeds } from '../../../support/sweeps.ts'
-import { settled } from '../append/gated-disk.ts'
 import { sweepCrashes } from '../crash-sweep.ts'
 import { P0, P1 } from '../directory-fixtures.ts'
 import { batchOf, between, seededRandom, textsOf } from '../fixtures.ts'
@@ -162,7 +163,7 @@ describe('a directory with a journal', () => {
         await live(disk, model, seed).catch((error: unknown) => {
           expect(String(error)).toMatch(/ENOSPC|takes no records|directory failed/)
         })
-        await settled()
+        await nextTurn()
         isEnded = disk.operations < fullFrom
         await examine(disk.afterKill(), model, true)
         await examine(disk.afterPowerLoss(randomPowerLoss(seededRandom(fullFrom))), model, false)

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { GatedDisk, settled } from '../append/gated-disk.ts'
+import { nextTurn } from '../../../support/promises.ts'
+import { GatedDisk } from '../append/gated-disk.ts'
 import { P0, P1, PATH } from '../directory-fixtures.ts'
 import { filesContaining } from '../file-search.ts'
 import { textsOf } from '../fixtures.ts'
@@ -29,7 +30,7 @@ describe('the records of a deleted partition leave the journal', () => {
     }
     if (event === 'close') await run.directory.close({ cleanBrokerEpoch: 1 })
     else run.clock.advance(60_000)
-    await settled()
+    await nextTurn()
     expect(filesContaining(disk.snapshot().afterPowerLoss(), JOURNAL_PATH, ['secret'])).toEqual([])
     expect(filesContaining(disk, PATH, ['secret'])).toEqual([])
     expect(filesContaining(disk, PATH, ['kept'])).toEqual([firstSegmentOf(P1)])
@@ -43,13 +44,13 @@ describe('the records of a deleted partition leave the journal', () => {
     await appendEach(log, texts)
     gated.hold({ kind: 'read', path: '/journal' })
     const checkpoint = directory.checkpointJournal()
-    await settled()
+    await nextTurn()
     await appendEach(log, ['during the read'])
     gated.hold({ kind: 'write', path: '/journal' })
     await gated.release({ kind: 'read' })
     gated.holdNoMore()
     const written = append(log, 'during the write')
-    await settled()
+    await nextTurn()
     gated.open()
     await Promise.all([checkpoint, written, log.flush()])
     const next = await openJournaled(gated.disk.afterKill())

@@ -1,7 +1,9 @@
 // The journal of a running directory: what is shared, what waits for what, and what is bounded.
+
 import { describe, expect, it } from 'vitest'
 import type { MemoryFileSystem } from '../../../../src/io/storage/files/memory-file-system.ts'
-import { eio, GatedDisk, settled } from '../append/gated-disk.ts'
+import { nextTurn } from '../../../support/promises.ts'
+import { eio, GatedDisk } from '../append/gated-disk.ts'
 import { P0, P1, PATH } from '../directory-fixtures.ts'
 import { batchOf, stamped, TOPIC_ID, textsOf } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'
@@ -30,7 +32,7 @@ describe('appends through the journal', () => {
     for (const log of logs) await appendEach(log, ['epoch'])
     gated.operations.length = 0
     const written = logs.map((log) => append(log, 'a'))
-    await settled()
+    await nextTurn()
     expect(new Set(written).size).toBe(1)
     expect(gated.operations.map(({ kind, path }) => [kind, path])).toEqual([
       ['write', JOURNAL_PATH],
@@ -118,7 +120,7 @@ describe('appends through the journal', () => {
     await appendEach(log, ['c', 'd'])
     expect(log.flushedOffset).toBe(3)
     clock.advance(50)
-    await settled()
+    await nextTurn()
     expect(log.flushedOffset).toBe(4)
     expect([gated.count(JOURNAL_SYNC) - syncsBefore, gated.count(SEGMENT_SYNC)]).toEqual([2, 0])
   })
@@ -157,7 +159,7 @@ describe('appends through the journal', () => {
     const done = retry.written.then(() => {
       isWritten = true
     })
-    await settled()
+    await nextTurn()
     expect([retry.isDuplicate, retry.baseOffset, isWritten]).toEqual([true, 1, false])
     gated.open()
     await done
@@ -199,7 +201,7 @@ describe('checkpoints and limits', () => {
     const log = await open(P0)
     await appendEach(log, ['a', 'b'])
     clock.advance(60_000)
-    await settled()
+    await nextTurn()
     expect(log.recoveryPoint).toBe(2)
     expect(directory.journalStats).toMatchObject({ usedBytes: 0, checkpoints: 1 })
   })
@@ -214,7 +216,7 @@ describe('checkpoints and limits', () => {
     const large = append(log, 'large', LARGE)
     await gated.held({ kind: 'write', path: '.log' })
     const checkpointed = directory.checkpointJournal()
-    await settled()
+    await nextTurn()
     gated.open()
     await Promise.all([large, checkpointed])
     const again = await openJournaled(gated.disk.afterPowerLoss())
@@ -247,7 +249,7 @@ describe('checkpoints and limits', () => {
     expect(directory.journalStats.usedBytes).toBe(usedBytes + 1_024)
     expect(directory.journalStats.usedBytes).toBeLessThanOrEqual(sizeBytes)
     gated.open()
-    await settled()
+    await nextTurn()
     expect(stuck.flushedOffset).toBe(60)
     const again = await openJournaled(gated.disk.afterPowerLoss())
     expect(await textsOf(await again.open(P0))).toEqual(numbered('r', 60))
@@ -277,10 +279,10 @@ describe('a full disk', () => {
     disk.capacityBytes = null
     for (let second = 0; second < 7; second++) {
       clock.advance(1_000)
-      await settled()
+      await nextTurn()
     }
     await directory.checkpoint(new Map())
-    await settled()
+    await nextTurn()
     expect([directory.journalStats.isActive, failures]).toEqual([true, []])
   })
 
@@ -306,7 +308,7 @@ describe('a full disk', () => {
     expect(await textsOf(kept)).toEqual(numbered('r', 3))
     await directory.deletePartition(P1)
     clock.advance(1_000)
-    await settled()
+    await nextTurn()
     expect([kept.recoveryPoint, directory.journalStats.usedBytes, failures]).toEqual([3, 0, []])
   })
 

@@ -3,7 +3,8 @@ import type { MemoryFileSystem } from '../../../../src/io/storage/files/memory-f
 import type { LogStartCheckpoint } from '../../../../src/io/storage/partition-log/log-context.ts'
 import type { Offset } from '../../../../src/model/ids.ts'
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
-import { GatedDisk, settled } from '../append/gated-disk.ts'
+import { nextTurn } from '../../../support/promises.ts'
+import { GatedDisk } from '../append/gated-disk.ts'
 import { sweepCrashes } from '../crash-sweep.ts'
 import { CREATE, EXISTING, names, openDirectory, P0, PATH } from '../directory-fixtures.ts'
 import {
@@ -87,7 +88,7 @@ describe('log trim', () => {
     expect(() => log.read({ offset: 4, endOffset: 8, maxBytes: 100, atLeastOneBatch: true })).toThrow(
       'Offset 4 is outside of the log, which holds 5 to 8 (exclusive).',
     )
-    await settled()
+    await nextTurn()
     expect((await logNames(disk)).length).toBeLessThan(before)
     expect((await names(disk, LOG_PATH)).filter((name) => name.endsWith('.deleted'))).toEqual([])
     expect(log.epochs.entries).toEqual([{ epoch: 2, startOffset: 5 }])
@@ -107,7 +108,7 @@ describe('log trim', () => {
     const { log, checkpoint } = await filled(disk)
     await log.deleteRecordsBefore(8)
     expect([log.logStartOffset, log.logEndOffset, checkpoint.offset]).toEqual([8, 8, 0])
-    await settled()
+    await nextTurn()
     expect(await logNames(disk)).toEqual(['00000000000000000008.log'])
     await log.appendAsLeader(batchOf({ text: 'next' }), 2).written
     expect(await textsOf(log)).toEqual(['next'])
@@ -148,7 +149,7 @@ describe('log trim', () => {
     const read = Promise.resolve(
       log.read({ offset: 1, endOffset: 8, maxBytes: 1_000, atLeastOneBatch: true }),
     ).then(recordsOf, (error: { code: string }) => error.code)
-    await settled()
+    await nextTurn()
     await log.deleteRecordsBefore(6)
     while (gated.heldCount({ kind: 'read' }) > 0) await gated.release({ kind: 'read' })
     expect(await read).toBe('OFFSET_OUT_OF_RANGE')
@@ -163,10 +164,10 @@ describe('log trim', () => {
       (await names(disk, LOG_PATH)).filter((name) => name.endsWith('.deleted')).length
     expect(await deleted()).toBeGreaterThan(1)
     clock.advance(59_999)
-    await settled()
+    await nextTurn()
     expect(await deleted()).toBeGreaterThan(1)
     clock.advance(1)
-    await settled()
+    await nextTurn()
     expect(await deleted()).toBe(0)
   })
 
@@ -176,7 +177,7 @@ describe('log trim', () => {
     await log.deleteRecordsBefore(6)
     const rest = disk.afterKill()
     const again = await openTestLog(rest, { settings: SETTINGS, logStart: checkpoint })
-    await settled()
+    await nextTurn()
     expect((await names(rest, LOG_PATH)).filter((name) => name.endsWith('.deleted'))).toEqual([])
     expect(await textsOf(again.log)).toEqual(['6', '7'])
   })
@@ -187,7 +188,7 @@ describe('log trim', () => {
     checkpoint.failure = Object.assign(new Error('no space'), { code: 'ENOSPC' })
     const before = (await logNames(disk)).length
     await expect(log.deleteRecordsBefore(5)).rejects.toMatchObject({ code: 'STORAGE_ERROR' })
-    await settled()
+    await nextTurn()
     expect((await logNames(disk)).length).toBeLessThan(before)
     expect(log.logStartOffset).toBe(4)
     expect(failure.hasFailed).toBe(false)
@@ -386,7 +387,7 @@ describe('crash during a trim', () => {
           for (const { offset, leaderEpoch } of records) expect(log.epochs.epochAt(offset)).toBe(leaderEpoch)
           await log.deleteRecordsBefore(to)
           expect(log.logStartOffset).toBe(to)
-          await settled()
+          await nextTurn()
           const left = (await logNames(disk)).filter((name) => name.endsWith('.deleted'))
           expect(left).toEqual([])
         },
@@ -508,10 +509,10 @@ describe('time and the active segment', () => {
     })
     await log.appendAsLeader(batchOf({ text: 'a' }), 1).written
     clock.advance(499)
-    await settled()
+    await nextTurn()
     expect(log.flushedOffset).toBe(0)
     clock.advance(1)
-    await settled()
+    await nextTurn()
     expect(log.flushedOffset).toBe(1)
     await log.appendAsLeader(batchOf({ text: 'b' }), 1).written
     await log.close()
@@ -528,10 +529,10 @@ describe('time and the active segment', () => {
     log.updateSettings({ ...log.settings, flushMs: 500 })
     clock.advance(499)
     log.updateSettings({ ...log.settings, retentionMs: 7 })
-    await settled()
+    await nextTurn()
     expect(log.flushedOffset).toBe(0)
     clock.advance(1)
-    await settled()
+    await nextTurn()
     expect(log.flushedOffset).toBe(1)
     await log.close()
   })

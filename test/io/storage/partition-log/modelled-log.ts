@@ -3,7 +3,7 @@ import { expect } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
 import { randomPowerLoss } from '../../../../src/io/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
-import { settled } from '../append/gated-disk.ts'
+import { nextTurn } from '../../../support/promises.ts'
 import { batchOf, openTestLog, type ReadRecord, readAll, recordsOf, stamped } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'
 
@@ -237,7 +237,7 @@ class ModelledLog {
 
   /** Opens again: what is found must be a prefix of what was appended, with all that could not be lost. */
   async #recover(keptOffset: number): Promise<void> {
-    await settled()
+    await nextTurn()
     await this.open()
     const found = await readAll(this.#log)
     expect(found).toEqual(this.#records.slice(0, found.length))

@@ -9,7 +9,8 @@ import { NodeFileSystem } from '../../../../src/io/storage/files/node-file-syste
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
 import { RecordingLog } from '../../../../src/testing/process/recording-log.ts'
 import { CODECS, sampleBatch } from '../../../formats/compression/samples.ts'
-import { GatedDisk, settled } from '../append/gated-disk.ts'
+import { nextTurn } from '../../../support/promises.ts'
+import { GatedDisk } from '../append/gated-disk.ts'
 import {
   baseOffsetsOf,
   batchOf,
@@ -335,7 +336,7 @@ describe('partition log: read', () => {
       await gated.held({ kind: 'read', path: '.log' })
       gated.holdNoMore()
       const truncated = log.truncateTo(3)
-      await settled()
+      await nextTurn()
       gated.open()
       await truncated
       await log.appendAsLeader(batchOf({ text: 'new' }), 1).written

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { FileSystem } from '../../../../src/io/storage/files/file-system.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
-import { eio, GatedDisk, settled } from '../append/gated-disk.ts'
+import { nextTurn } from '../../../support/promises.ts'
+import { eio, GatedDisk } from '../append/gated-disk.ts'
 import { countHandles } from '../counting-handles.ts'
 import { openTestLog, readFile, segmentPath, type TestLogOptions } from '../fixtures.ts'
 import { COMPACTING, compact, type Pair, produce, shown } from '../upkeep/compaction-fixtures.ts'
@@ -20,7 +21,7 @@ async function filled(fileSystem: FileSystem, options: TestLogOptions = {}): Pro
   })
   const rounds = Array.from({ length: RECORDS }, (_, i): Pair[] => [['abc'[i % 3]!, `${i}`.padEnd(60, '.')]])
   await produce(log, rounds)
-  await settled()
+  await nextTurn()
   return log
 }
 
@@ -58,7 +59,7 @@ describe('a segment leaves the log while it is being opened', () => {
         await gated.held({ kind: 'open', path: FIRST })
         gated.holdNoMore()
         const removing = remove(log)
-        await settled()
+        await nextTurn()
         gated.open()
         await Promise.all([working, removing])
         expect((await shown(log)).length).toBeLessThanOrEqual(RECORDS)
@@ -85,7 +86,7 @@ describe('a segment leaves the log', () => {
           gated.holdNoMore()
         },
       })
-      await settled()
+      await nextTurn()
       gated.open()
       await compacting
       expect(await Promise.all(reads)).toMatchObject(withReader ? [{ length: 1 }] : [])
@@ -140,7 +141,7 @@ describe('a segment leaves the log', () => {
       },
     })
     await gated.held(third)
-    await settled()
+    await nextTurn()
     gated.open()
     expect(await compacting).toBe(null)
     await Promise.all(closes)

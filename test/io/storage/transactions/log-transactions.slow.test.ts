@@ -1,4 +1,5 @@
 // Transactions in a log on a disk: across failed writes, truncation, deletion, restarts, corruption and repair.
+
 import { describe, expect, it } from 'vitest'
 import { concatBytes } from '../../../../src/base/bytes.ts'
 import { ABORTS_PER_FILE, RECENT_ABORTS_MIN } from '../../../../src/core/log/aborted-transactions.ts'
@@ -8,7 +9,8 @@ import { posixError } from '../../../../src/io/storage/files/file-system.ts'
 import type { MemoryFileSystem } from '../../../../src/io/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
-import { eio, GatedDisk, settled } from '../append/gated-disk.ts'
+import { nextTurn } from '../../../support/promises.ts'
+import { eio, GatedDisk } from '../append/gated-disk.ts'
 import { CREATE, openDirectory, P0 } from '../directory-fixtures.ts'
 import { batchOf, cpu, LOG_PATH, readFile, segmentPath } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'
@@ -112,7 +114,7 @@ describe('truncation', () => {
     await log.truncateFullyAndStartAt(2_000)
     await replicate(log, [abort(3), data(1, { sequence: 9 }), abort(1)])
     await log.producers.checkpoint(1_000)
-    await settled()
+    await nextTurn()
     expect([stableOffset(log), await abortedOf(log), indexFilesOf(disk)]).toEqual([
       2_003,
       ['1: 2001-2002'],
@@ -145,7 +147,7 @@ describe('deletion', () => {
     const disk = memoryDisk()
     const log = await logOf(aborts(700), disk)
     await log.deleteRecordsBefore(1_398)
-    await settled()
+    await nextTurn()
     await expect(abortedOf(log, 0)).rejects.toMatchObject({ code: 'OFFSET_OUT_OF_RANGE' })
     expect([await abortedOf(log), indexFilesOf(disk)]).toEqual([['1: 1398-1399'], []])
   })
@@ -204,7 +206,7 @@ describe('the aborted-transaction index', () => {
     const log = await logOf(aborts(700), gated.disk)
     expect(log.transactions.abortedIn(0, 1_400)).toHaveLength(700)
     await log.producers.checkpoint(1_000)
-    await settled()
+    await nextTurn()
     await expect(log.transactions.abortedIn(0, 1_400)).resolves.toHaveLength(700)
   })
 
@@ -213,7 +215,7 @@ describe('the aborted-transaction index', () => {
     const log = await open(gated.disk)
     gated.hold({ kind: 'write', path: '.txnindex.tmp' })
     await replicate(log, aborts(700))
-    await Promise.all([log.truncateTo(2), settled().then(() => gated.open())])
+    await Promise.all([log.truncateTo(2), nextTurn().then(() => gated.open())])
     await replicate(log, [data(1), commit(1)], 2)
     expect([await abortedOf(log), indexFilesOf(gated.disk)]).toEqual([['1: 0-1'], []])
   })
@@ -309,7 +311,7 @@ describe('corruption', () => {
       const log = await open(await unreadAt(offset))
       expect(log.transactions.deletableBelow(7)).toBe(offset + 1)
       await log.deleteRecordsBefore(offset + 1)
-      await settled()
+      await nextTurn()
       expect([stableOffset(log), await abortedOf(log)]).toEqual([7, aborted])
     },
   )

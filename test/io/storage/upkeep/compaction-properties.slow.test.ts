@@ -1,11 +1,12 @@
 // Random histories of a compacted log with crashes, beside a naive model: for each key its last record that was flushed.
+
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../../src/base/async/deferred.ts'
 import { seededRandom } from '../../../../src/base/random.ts'
 import { randomPowerLoss } from '../../../../src/io/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
-import { settled } from '../append/gated-disk.ts'
+import { nextTurn } from '../../../support/promises.ts'
 import { openTestLog } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'
 import {
@@ -129,7 +130,7 @@ class History {
     const outcome = await Promise.race([run(), crashed.promise])
     isArmed = false
     if (outcome === 'crashed') {
-      await settled()
+      await nextTurn()
       this.#disk =
         seed % 2 === 0
           ? this.#disk.afterKill()

@@ -1,4 +1,5 @@
 // A cluster on virtual time with the topic `t`, and a remote client whose links can be slow or forget their connections.
+
 import { expect } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import { Client } from '../../../src/client/client.ts'
@@ -8,7 +9,7 @@ import type { SimulatedChannel } from '../../../src/testing/network/simulated-ch
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 import { SimulatedClock } from '../../../src/testing/simulation/simulated-clock.ts'
 import { resolveClientSettings } from '../../client/client-settings.ts'
-import { VirtualCluster } from '../virtual-cluster.ts'
+import { Stage } from '../../support/stage.ts'
 
 export const topic = 't'
 export const PLATFORMS = ['Node', 'a browser'] as const
@@ -19,16 +20,16 @@ export const MBIT = 125
 
 export const REMOTE = 'remote'
 
-export class Stage {
-  readonly virtual: VirtualCluster
+export class Remote {
+  readonly stage: Stage
   readonly clock: SimulatedClock
   readonly log = new RecordingLog()
   /** The connections that the remote client has opened. */
   readonly channels: SimulatedChannel[] = []
 
-  private constructor(virtual: VirtualCluster) {
-    this.virtual = virtual
-    this.clock = new SimulatedClock({ kernel: virtual.kernel, onCall: () => {} })
+  private constructor(stage: Stage) {
+    this.stage = stage
+    this.clock = new SimulatedClock({ kernel: stage.kernel, onCall: () => {} })
   }
 
   static async start(
@@ -37,22 +38,21 @@ export class Stage {
       readonly voters?: number
       readonly partitions?: number
       readonly settings?: Readonly<Record<string, number | string>>
-      readonly beforeStart?: (virtual: VirtualCluster) => void
+      readonly beforeStart?: (stage: Stage) => void
     } = {},
-  ): Promise<Stage> {
+  ): Promise<Remote> {
     const { nodes = 1, voters = 1, partitions = 1, settings = {} } = options
-    const virtual = new VirtualCluster({ seed: 1, nodes, voters, settings })
-    options.beforeStart?.(virtual)
-    for (const node of virtual.cluster.nodes) node.start()
-    await virtual.untilAllReady()
-    const { client } = virtual.cluster.client()
-    await virtual.done(client.admin.createTopic({ name: topic, partitions, replicationFactor: nodes }))
-    await virtual.done(client.close())
-    return new Stage(virtual)
+    const stage = new Stage({ seed: 1, nodes, voters, settings })
+    options.beforeStart?.(stage)
+    await stage.start()
+    const client = stage.newClient()
+    await stage.done(client.admin.createTopic({ name: topic, partitions, replicationFactor: nodes }))
+    await stage.done(client.close())
+    return new Remote(stage)
   }
 
   /** For work in the background: its error fails the next timed step. */
-  readonly fail = (error: unknown): void => void this.virtual.failures.push(String(error))
+  readonly fail = (error: unknown): void => void this.stage.failures.push(String(error))
 
   get receivedBytes(): number {
     return this.channels.reduce((sum, { receivedBytes }) => sum + receivedBytes, 0)
@@ -63,7 +63,7 @@ export class Stage {
   }
 
   remoteClient(platform: Platform): Client {
-    const { network, cluster } = this.virtual
+    const { network, cluster } = this.stage
     const { clock, log } = this
     const endpoint = network.endpoint({ name: REMOTE, clock })
     const transport: Transport = {
@@ -87,9 +87,9 @@ export class Stage {
   /** Sets the speed between the remote client and all nodes. The buffers on the way hold any amount. */
   limit(direction: 'up' | 'down', bytesPerMs: number, latencyMs = 20): void {
     const link = { bytesPerMs, latency: { minMs: latencyMs, meanMs: latencyMs } }
-    for (const { name } of this.virtual.cluster.nodes) {
-      if (direction === 'up') this.virtual.network.setLink(REMOTE, name, link)
-      else this.virtual.network.setLink(name, REMOTE, link)
+    for (const { name } of this.stage.nodes) {
+      if (direction === 'up') this.stage.network.setLink(REMOTE, name, link)
+      else this.stage.network.setLink(name, REMOTE, link)
     }
   }
 
@@ -100,14 +100,14 @@ export class Stage {
 
   async freeze(ms: number): Promise<void> {
     this.clock.pause()
-    await this.virtual.pass(ms)
+    await this.stage.pass(ms)
     this.clock.resume()
   }
 
   /** Sends records of this size round the partitions. @returns the virtual milliseconds that this took */
   fill(
     records: { readonly count: number; readonly bytes: number; readonly partitions?: number },
-    producer = this.virtual.cluster.client().client.producer(),
+    producer = this.stage.newClient().producer(),
   ): Promise<number> {
     const { count, bytes, partitions = 1 } = records
     const value = new Uint8Array(bytes)
@@ -119,10 +119,10 @@ export class Stage {
 
   /** @returns the virtual milliseconds that the work took */
   async timed(work: Promise<unknown>): Promise<number> {
-    const startMs = this.virtual.kernel.nowMs
-    await this.virtual.done(work, 600_000)
-    expect(this.virtual.failures).toEqual([])
-    return this.virtual.kernel.nowMs - startMs
+    const startMs = this.stage.nowMs
+    await this.stage.done(work, 600_000)
+    expect(this.stage.failures).toEqual([])
+    return this.stage.nowMs - startMs
   }
 }
 

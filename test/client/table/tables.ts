@@ -1,5 +1,5 @@
 // A cluster on virtual time, with a host of its own for the tables, so that they can be cut off.
-import { expect } from 'vitest'
+
 import { seededRandom } from '../../../src/base/random.ts'
 import { Reader } from '../../../src/client/reader/reader.ts'
 import {
@@ -13,29 +13,28 @@ import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import type { TopicCreateOptions } from '../../../src/client/typed/create-options.ts'
 import { createWebCpu } from '../../../src/io/platform/web/web-cpu.ts'
 import { RecordingLog } from '../../../src/testing/index.ts'
-import { Site } from '../../broker/object-storage/restore/site.ts'
+import { startSite } from '../../broker/object-storage/restore/site.ts'
 import { resolveClientSettings } from '../client-settings.ts'
 
 export const KINDS = ['client', 'reader'] as const
 
-export async function startStage(
+export async function startTables(
   kind: (typeof KINDS)[number],
   create: TopicCreateOptions = {},
   cluster: { readonly nodes?: number; readonly settings?: Record<string, string | number> } = {},
 ) {
-  const site = await Site.start({ url: null, ...cluster })
-  const { virtual } = site
+  const stage = await startSite({ url: null, ...cluster })
   const log = new RecordingLog()
-  const { client, timerCountingClock: clock, ...host } = virtual.cluster.client({ options: { log } })
-  const transport = virtual.network.endpoint(host)
+  const { client, timerCountingClock: clock, ...host } = stage.cluster.client({ options: { log } })
+  const transport = stage.network.endpoint(host)
   const init = {
-    bootstrap: virtual.cluster.bootstrap,
+    bootstrap: stage.cluster.bootstrap,
     environment: { clock, log, transport, random: seededRandom(1), cpu: createWebCpu(), hashing: null },
     settings: resolveClientSettings({}),
   }
   const reader = new Reader({ ...init, loadCodec: () => null })
-  const topic = site.client.topic('t', { value: text(), tombstones: true })
-  await site.done(topic.create(create))
+  const topic = stage.client.topic('t', { value: text(), tombstones: true })
+  await stage.done(topic.create(create))
   const changes: (readonly TableChange<string>[])[] = []
   const startOpening = (
     options?: TableOptions,
@@ -45,8 +44,7 @@ export async function startStage(
       ? client.topic('t', { value }).table(options)
       : openTable(reader.topic('t', { value }), options)
   return {
-    site,
-    virtual,
+    stage,
     topic,
     log,
     clock,
@@ -55,37 +53,36 @@ export async function startStage(
     startOpening,
     owner: kind === 'client' ? client : reader,
     open: async (...args: Parameters<typeof startOpening>) => {
-      const table = await site.done(startOpening(...args))
+      const table = await stage.done(startOpening(...args))
       table.subscribe((batch) => changes.push(batch))
       return table
     },
     write: async (values: Record<string, string | null>) => {
-      for (const [key, value] of Object.entries(values)) await site.done(topic.send(value, { key }))
+      for (const [key, value] of Object.entries(values)) await stage.done(topic.send(value, { key }))
     },
     /** Returns the function that commits it. */
     beginTransaction: async (key: string) => {
       let commit: (() => void) | undefined
-      const ended = site.client.transaction(async (tx) => {
+      const ended = stage.client.transaction(async (tx) => {
         await topic.send('in tx', { key, tx })
         await new Promise<void>((resolve) => {
           commit = resolve
         })
       })
-      await virtual.until(() => commit !== undefined)
+      await stage.until(() => commit !== undefined)
       return () => {
         commit!()
-        return site.done(ended)
+        return stage.done(ended)
       }
     },
     cutOff: () => {
-      for (const name of virtual.cluster.hostNames) {
+      for (const name of stage.cluster.hostNames) {
         if (name === host.name) continue
-        virtual.network.blockOneWay(host.name, name)
-        virtual.network.breakChannels(host.name, name)
+        stage.network.blockOneWay(host.name, name)
+        stage.network.breakChannels(host.name, name)
       }
     },
   }
 }
 
 export const contentsOf = (table: Iterable<[string, string]>) => Object.fromEntries(table)
-export const failure = (code: string, message = /./) => ({ code, message: expect.stringMatching(message) })

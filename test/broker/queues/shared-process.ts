@@ -1,7 +1,7 @@
-import { expect, onTestFinished } from 'vitest'
+import { expect } from 'vitest'
 import { text } from '../../../src/client/node.ts'
 import type { QueueWorkerOptions } from '../../../src/client/typed/workers/queue-worker-options.ts'
-import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
+import { startStage } from '../../support/stage.ts'
 
 type WorkOptions = Pick<
   QueueWorkerOptions<string, string>,
@@ -10,19 +10,16 @@ type WorkOptions = Pick<
 
 export async function start(values: readonly string[]) {
   const settings = { 'offsets.topic.num.partitions': 1, 'group.share.persist.deliveries': 'true' }
-  const virtual = new VirtualCluster({ seed: 1, nodes: 1, settings })
-  onTestFinished(() => expect(virtual.failures).toEqual([]))
-  const node = virtual.cluster.nodes[0]!
-  node.start()
-  await virtual.untilAllReady()
-  const { client } = virtual.cluster.client()
+  const stage = await startStage({ seed: 1, nodes: 1, settings })
+  const node = stage.node(1)
+  const client = stage.newClient()
   const jobs = client.topic('jobs', { value: text() })
-  await virtual.done(jobs.create({ queue: true }))
-  for (const value of values) await virtual.done(jobs.send(value, { key: 'k' }))
+  await stage.done(jobs.create({ queue: true }))
+  for (const value of values) await stage.done(jobs.send(value, { key: 'k' }))
   const runs: string[] = []
   /** The job "endless" never finishes. */
   const work = (options: WorkOptions) => {
-    const application = virtual.cluster.client()
+    const application = stage.cluster.client()
     application.client.topic('jobs', { value: text() }).work(
       'workers',
       async ({ value, attempt }) => {
@@ -33,18 +30,18 @@ export async function start(values: readonly string[]) {
     )
     return application.clock
   }
-  const untilRun = (run: string) => virtual.until(() => runs.includes(run), 60_000)
+  const untilRun = (run: string) => stage.until(() => runs.includes(run), 60_000)
   const letters = async () => {
-    await virtual.pass(5_000)
-    return (await virtual.done(client.deadLetters.list({ topic: 'jobs', group: 'workers' }))).letters.map(
+    await stage.pass(5_000)
+    return (await stage.done(client.deadLetters.list({ topic: 'jobs', group: 'workers' }))).letters.map(
       ({ source }) => source,
     )
   }
-  return { virtual, node, jobs, runs, work, untilRun, letters }
+  return { stage, node, jobs, runs, work, untilRun, letters }
 }
 
 export async function checkCrashingJob(given: WorkOptions): Promise<void> {
-  const { virtual, node, runs, work, untilRun, letters } = await start(['before', 'endless', 'after'])
+  const { stage, node, runs, work, untilRun, letters } = await start(['before', 'endless', 'after'])
   const options = { ...given, retry: { attempts: 2 } }
   for (const attempt of [1, 2]) {
     const application = work(options)
@@ -52,7 +49,7 @@ export async function checkCrashingJob(given: WorkOptions): Promise<void> {
     application.halt()
     node.kill()
     node.start()
-    await virtual.untilAllReady()
+    await stage.untilAllReady()
   }
   work(options)
   expect(await letters()).toMatchObject([

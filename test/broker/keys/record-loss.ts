@@ -1,21 +1,17 @@
 // A partition with a key index, and a way to corrupt its records on disk.
-import { expect, onTestFinished } from 'vitest'
+
 import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import { batchSizeOf, nextOffsetOf } from '../../../src/formats/record/batch-format.ts'
-import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
-import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
+import { startStage } from '../../support/stage.ts'
 
 export const TARGET = { topic: 't', partition: 0 }
 
 /** With several replicas, node 1 is the controller and has none. */
 export async function start(replicas = [1], configs = {}) {
   const settings = { 'transaction.state.log.num.partitions': 1 }
-  const virtual = new VirtualCluster({ seed: 1, nodes: replicas.at(-1)!, voters: 1, settings })
-  onTestFinished(() => expect(virtual.failures).toEqual([]))
-  const { cluster } = virtual
-  for (const node of cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  const run = <T>(work: Promise<T>) => virtual.done(work, 90_000)
+  const stage = await startStage({ seed: 1, nodes: replicas.at(-1)!, voters: 1, settings })
+  const { cluster } = stage
+  const run = <T>(work: Promise<T>) => stage.done(work, 90_000)
   const { client } = cluster.client()
   const { admin } = client
   await run(
@@ -27,8 +23,8 @@ export async function start(replicas = [1], configs = {}) {
     }),
   )
   await run(admin.reassignPartitions([{ ...TARGET, replicas }]))
-  const log = await VirtualTopic.find(virtual, 't')
-  await virtual.until(() => log.image.reassignment === null)
+  const log = await stage.findTopic('t')
+  await stage.until(() => log.image.reassignment === null)
   const topic = client.topic('t', { value: text() })
   const read = async (): Promise<string[]> => {
     const values: string[] = []
@@ -36,7 +32,7 @@ export async function start(replicas = [1], configs = {}) {
     return values
   }
   return {
-    ...{ virtual, run, client, admin, topic, log },
+    ...{ stage, run, client, admin, topic, log },
     read: () => run(read()),
     get: async (key: string) => (await run(topic.get(key)))?.value,
     /** The first letter of a value is its key. */
@@ -50,7 +46,7 @@ export async function start(replicas = [1], configs = {}) {
       const path = `${directory}/${'0'.repeat(20)}.log`
       for (const node of nodes) {
         node.stop()
-        await virtual.until(() => node.currentIncarnation === null, 60_000)
+        await stage.until(() => node.currentIncarnation === null, 60_000)
         const { fileSystem } = node.disk
         const bytes = fileSystem.peek(path)!
         for (const offset of offsets) {
@@ -59,9 +55,8 @@ export async function start(replicas = [1], configs = {}) {
           fileSystem.flip(path, at + 66, 1)
         }
       }
-      for (const node of nodes) node.start()
-      await virtual.untilAllReady()
-      await virtual.pass(10_000)
+      await stage.start()
+      await stage.pass(10_000)
       for (const node of nodes) await run(log.replicaOn(node)!.log.health.scrub(async () => {}))
     },
     accept: async () => run(admin.acceptRecordLoss(await run(admin.planRecordLoss(TARGET)))),

@@ -1,9 +1,8 @@
 // A cluster with the indexed topic `t`. The smallest budget for the index makes the brokers write and merge its files.
-import { expect, onTestFinished } from 'vitest'
+
 import { json } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
-import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
-import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
+import { startStage } from '../../support/stage.ts'
 
 export async function start({ nodes = 3, configs = {}, settings = {} } = {}) {
   const small = {
@@ -11,17 +10,14 @@ export async function start({ nodes = 3, configs = {}, settings = {} } = {}) {
     'transaction.state.log.num.partitions': 1,
     'timer.topic.num.partitions': 1,
   }
-  const virtual = new VirtualCluster({
+  const stage = await startStage({
     seed: 1,
     nodes,
     voters: Math.min(3, nodes),
     settings: { ...small, ...settings },
   })
-  onTestFinished(() => expect(virtual.failures).toEqual([]))
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  const run = <T>(work: Promise<T>) => virtual.done(work, 60_000)
-  const { client } = virtual.cluster.client()
+  const run = <T>(work: Promise<T>) => stage.done(work, 60_000)
+  const client = stage.newClient()
   await run(
     client.admin.createTopic({
       name: 't',
@@ -31,9 +27,9 @@ export async function start({ nodes = 3, configs = {}, settings = {} } = {}) {
     }),
   )
   const topic = client.topic('t', { value: json(), tombstones: true })
-  const log = await VirtualTopic.find(virtual, 't')
+  const log = await stage.findTopic('t')
   const fill = (count = 200, value: unknown = 0) =>
     run(topic.sendAll(Array.from({ length: count }, (_, i) => ({ key: `k${i}`, value }))))
   const indexOn = (node: SimulatedNode) => log.replicaOn(node)!.keyIndex!
-  return { virtual, run, client, topic, log, fill, indexOn }
+  return { stage, run, client, topic, log, fill, indexOn }
 }

@@ -1,10 +1,11 @@
 // The indexed topic `t` on virtual time, and a tap on the requests of all clients.
+
 import { onTestFinished, vi } from 'vitest'
 import type { AnyApi, RequestOf, ResponseOf } from '../../../src/formats/protocol/api.ts'
 import { type Client, json, type Topic, VltavaError } from '../../../src/index.ts'
 import { Connection } from '../../../src/io/net/connection.ts'
-import { play, type Stage, type StageOptions } from '../../scenarios/reads/stage.ts'
-import { toArray } from '../typed/stage.ts'
+import { play, type Scene, type SceneOptions } from '../../scenarios/reads/scene.ts'
+import { toArray } from '../../support/promises.ts'
 
 export const INDEXED = { 'key.index': 'true' }
 
@@ -22,18 +23,18 @@ export const increment = (value: number | null): number => (value ?? 0) + 1
 
 export const connectionLost = (): Promise<never> => Promise.reject(new VltavaError('CONNECTION_LOST'))
 
-export interface KeyStage extends Stage {
+export interface KeyScene extends Scene {
   readonly numbers: Numbers
   /** The same topic through a new client. */
   readonly other: () => Numbers
 }
 
-export function playKeys(options: StageOptions, scene: (stage: KeyStage) => Promise<void>): Promise<void> {
-  return play({ ...options, configs: { ...INDEXED, ...options.configs } }, (stage) =>
-    scene({
-      ...stage,
-      numbers: numbersOf(stage.client),
-      other: () => numbersOf(stage.virtual.cluster.client().client),
+export function playKeys(options: SceneOptions, body: (scene: KeyScene) => Promise<void>): Promise<void> {
+  return play({ ...options, configs: { ...INDEXED, ...options.configs } }, (scene) =>
+    body({
+      ...scene,
+      numbers: numbersOf(scene.client),
+      other: () => numbersOf(scene.stage.newClient()),
     }),
   )
 }

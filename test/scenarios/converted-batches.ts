@@ -3,14 +3,11 @@ import type { Receipt } from '../../src/client/common/records.ts'
 import { compressionOf, logAppendTimeOf } from '../../src/formats/record/batch-format.ts'
 import { isEmptyBatch } from '../../src/formats/record/empty-batch.ts'
 import { batchesOf } from '../io/storage/upkeep/compaction-fixtures.ts'
-import { VirtualCluster } from './virtual-cluster.ts'
-import { VirtualTopic } from './virtual-topic.ts'
+import { startStage } from '../support/stage.ts'
 
 export async function checkConversion(stored: 'gzip' | 'lz4', sent: 'lz4' | 'none'): Promise<void> {
-  const virtual = new VirtualCluster({ seed: 3, nodes: 3, settings: { 'log.cleaner.backoff.ms': 100 } })
-  for (const node of virtual.cluster.nodes) node.start()
-  await virtual.untilAllReady()
-  const topic = await VirtualTopic.create(virtual, {
+  const stage = await startStage({ seed: 3, nodes: 3, settings: { 'log.cleaner.backoff.ms': 100 } })
+  const topic = await stage.createTopic({
     name: 't',
     configs: {
       'compression.type': stored,
@@ -22,7 +19,7 @@ export async function checkConversion(stored: 'gzip' | 'lz4', sent: 'lz4' | 'non
     },
   })
   await topic.untilFull()
-  const { client } = virtual.cluster.client()
+  const client = stage.newClient()
   const producer = client.producer({ compression: sent, requestTimeoutMs: 1_000 })
   const receipts: Receipt[] = []
   const leader = topic.leaders[0]!
@@ -34,31 +31,29 @@ export async function checkConversion(stored: 'gzip' | 'lz4', sent: 'lz4' | 'non
     )
     if (round === 4) {
       // The followers have the batch, and its acknowledgement is lost.
-      await virtual.until(() =>
-        virtual.cluster.nodes.every((node) => topic.replicaOn(node)!.log.logEndOffset === 15),
-      )
+      await stage.until(() => stage.nodes.every((node) => topic.replicaOn(node)!.log.logEndOffset === 15))
       leader.kill()
     }
-    receipts.push(...(await virtual.done(Promise.all(sends))))
-    await virtual.pass(1_500)
+    receipts.push(...(await stage.done(Promise.all(sends))))
+    await stage.pass(1_500)
   }
   expect(receipts.map(({ offset }) => offset)).toEqual([...Array(24).keys()])
   expect(new Set(receipts.map(({ timestampMs }) => timestampMs)).size).toBe(8)
 
-  const { records } = await virtual.done(client.read({ topic: 't', partition: 0, from: 'beginning' }))
+  const { records } = await stage.done(client.read({ topic: 't', partition: 0, from: 'beginning' }))
   expect(records.length).toBeGreaterThan(16)
   expect(records.length).toBeLessThan(24)
   for (const { offset, timestampMs } of records) expect(timestampMs).toBe(receipts[offset]!.timestampMs)
   const from = { timestampMs: receipts[12]!.timestampMs }
-  expect((await virtual.done(client.read({ topic: 't', partition: 0, from }))).records[0]!.offset).toBe(12)
+  expect((await stage.done(client.read({ topic: 't', partition: 0, from }))).records[0]!.offset).toBe(12)
 
-  for (const node of virtual.cluster.nodes.filter((other) => other !== leader)) {
-    const batches = (await virtual.done(batchesOf(topic.replicaOn(node)!.log)))
+  for (const node of stage.nodes.filter((other) => other !== leader)) {
+    const batches = (await stage.done(batchesOf(topic.replicaOn(node)!.log)))
       .map(({ bytes }) => bytes)
       .filter((batch) => !isEmptyBatch(batch, 0))
     expect(batches.map((batch) => [compressionOf(batch, 0), logAppendTimeOf(batch, 0)])).toEqual(
       receipts.filter(({ offset }) => offset % 3 === 0).map(({ timestampMs }) => [stored, timestampMs]),
     )
   }
-  expect([virtual.failures, virtual.logged]).toEqual([[], []])
+  expect([stage.failures, stage.logged]).toEqual([[], []])
 }

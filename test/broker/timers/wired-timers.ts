@@ -1,4 +1,5 @@
 // A virtual cluster with the timer topic, driven through the brokers' own services.
+
 import { expect, onTestFinished } from 'vitest'
 import type { BrokerNode } from '../../../src/broker/broker-node.ts'
 import type { ProduceOptions } from '../../../src/broker/requests/produce-handler.ts'
@@ -12,12 +13,9 @@ import { TIMERS_TOPIC } from '../../../src/model/topic-name.ts'
 import { UNRESTRICTED } from '../../../src/security/acl/permissions.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { cpu, type TimerInput, timerBatch } from '../../core/timers/timer-batches.ts'
-import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
-import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
+import { Stage, servicesOf, type VirtualTopic } from '../../support/stage.ts'
 
-export const servicesOf = (node: SimulatedNode): BrokerNode => node.server!.broker!
-
-export interface Published {
+interface Published {
   readonly partition: number
   readonly key: string | null
   readonly value: string | null
@@ -28,8 +26,8 @@ export interface Published {
 
 const text = (bytes: Uint8Array | null): string | null => bytes && cpu.decodeUtf8(bytes)
 
-export class TimerStage {
-  readonly virtual: VirtualCluster
+export class WiredTimers {
+  readonly stage: Stage
   admin!: Client['admin']
   store!: VirtualTopic
   readonly #replicationFactor: number
@@ -42,29 +40,29 @@ export class TimerStage {
     settings = {},
   }: { nodes?: number; voters?: number; seed?: number; settings?: Record<string, number> } = {}) {
     const partitions = { 'transaction.state.log.num.partitions': 1, 'timer.topic.num.partitions': 1 }
-    this.virtual = new VirtualCluster({ seed, nodes, voters, settings: { ...partitions, ...settings } })
+    this.stage = new Stage({ seed, nodes, voters, settings: { ...partitions, ...settings } })
     this.#replicationFactor = Math.min(nodes, 3)
-    for (const node of this.virtual.cluster.nodes) node.start()
-    onTestFinished(() => expect([...this.virtual.failures, ...this.virtual.logged]).toEqual([]))
+    for (const node of this.stage.nodes) node.start()
+    onTestFinished(() => expect(this.stage.logged).toEqual([]))
   }
 
   /** Creates the timer topic, and the target `jobs`. */
   async start(): Promise<this> {
-    const { virtual } = this
-    await virtual.untilAllReady()
-    const services = servicesOf(virtual.cluster.node(1))
-    this.#wallOffsetMs = services.environment.clock.wallMs() - virtual.kernel.nowMs
-    this.admin = virtual.cluster.client().client.admin
-    await virtual.done(services.timers.prepare())
-    await virtual.done(services.transactions.find('any', { create: true }))
+    const { stage } = this
+    await stage.untilAllReady()
+    const services = servicesOf(stage.node(1))
+    this.#wallOffsetMs = services.environment.clock.wallMs() - stage.nowMs
+    this.admin = stage.newClient().admin
+    await stage.done(services.timers.prepare())
+    await stage.done(services.transactions.find('any', { create: true }))
     await this.createTopic('jobs')
-    this.store = await VirtualTopic.find(virtual, TIMERS_TOPIC)
+    this.store = await stage.findTopic(TIMERS_TOPIC)
     return this
   }
 
   /** The true time, whatever is done to the clocks of the nodes. */
   get nowMs(): number {
-    return Math.floor(this.#wallOffsetMs + this.virtual.kernel.nowMs)
+    return Math.floor(this.#wallOffsetMs + this.stage.nowMs)
   }
 
   get leader(): SimulatedNode {
@@ -79,10 +77,10 @@ export class TimerStage {
     name: string,
     options: Partial<Parameters<Client['admin']['createTopic']>[0]> = {},
   ): Promise<void> {
-    await this.virtual.done(
+    await this.stage.done(
       this.admin.createTopic({ name, partitions: 1, replicationFactor: this.#replicationFactor, ...options }),
     )
-    await this.virtual.pass(100)
+    await this.stage.pass(100)
   }
 
   /** Resolves to `stored` or the error. Time stands still. */
@@ -103,7 +101,7 @@ export class TimerStage {
     timers: readonly TimerInput[],
     fields: AssignedBatchHeaderFields & Partial<ProduceOptions> = {},
   ): Promise<string> {
-    return this.virtual.done(this.produce(timerBatch(timers, this.nowMs, fields), fields))
+    return this.stage.done(this.produce(timerBatch(timers, this.nowMs, fields), fields))
   }
 
   async send(...timers: readonly TimerInput[]): Promise<void> {
@@ -117,22 +115,22 @@ export class TimerStage {
   ): Promise<(commit: boolean) => Promise<void>> {
     const coordinator = async (): Promise<BrokerNode['transactions']> => {
       const { brokerId } = await servicesOf(this.leader).transactions.find(transactionalId, { create: true })
-      return servicesOf(this.virtual.cluster.node(brokerId)).transactions
+      return servicesOf(this.stage.node(brokerId)).transactions
     }
     const request = { transactionalId, transactionTimeoutMs: 600_000, current: null, automatic: false }
     const producer = {
       transactionalId,
-      ...(await this.virtual.done(coordinator().then((it) => it.initProducer(request)))),
+      ...(await this.stage.done(coordinator().then((it) => it.initProducer(request)))),
     }
     expect(await this.trySend(timers, { ...producer, baseSequence: 0, isTransactional: true })).toBe('stored')
     return async (commit) => {
-      await this.virtual.done(coordinator().then((it) => it.end({ ...producer, commit, version: 2 })))
-      await this.virtual.pass(500)
+      await this.stage.done(coordinator().then((it) => it.end({ ...producer, commit, version: 2 })))
+      await this.stage.pass(500)
     }
   }
 
   async pending(): Promise<Record<string, number>> {
-    const { targets } = await this.virtual.done(this.timers.count({ partition: 0 }))
+    const { targets } = await this.stage.done(this.timers.count({ partition: 0 }))
     return Object.fromEntries(targets.map(({ topic, pending }) => [topic, pending]))
   }
 
@@ -143,7 +141,7 @@ export class TimerStage {
     const records: Published[] = []
     for (const { partition, leader } of partitions) {
       if (leader === null) continue
-      const { registry } = servicesOf(this.virtual.cluster.node(leader))
+      const { registry } = servicesOf(this.stage.node(leader))
       const role = registry.require(registry.keyOf(topicId, partition)).requireLeader()
       const open = new Map<number, { isCommitted: boolean }[]>()
       for (let offset = 0; offset < role.highWatermark; ) {
@@ -153,7 +151,7 @@ export class TimerStage {
           atLeastOneBatch: true,
           isolation: 'highWatermark',
         })
-        const { batches } = read instanceof Promise ? await this.virtual.done(read) : read
+        const { batches } = read instanceof Promise ? await this.stage.done(read) : read
         for (const bytes of batches)
           forEachBatch(bytes, (position, sizeBytes) => {
             const batch = bytes.subarray(position, position + sizeBytes)
@@ -192,7 +190,7 @@ export class TimerStage {
     this.#wallOffsetMs += byMs
   }
 
-  jumpClocks(byMs: number, nodes = this.virtual.cluster.nodes): void {
+  jumpClocks(byMs: number, nodes = this.stage.nodes): void {
     for (const node of nodes) node.currentIncarnation!.clock.jumpWall(byMs)
   }
 }
