@@ -1,5 +1,6 @@
 // One broker: its constructor builds every component, and its methods start them, pass events between them, and stop them. The two ways
 // that matter most are described in requests/produce-handler.ts and fetch/fetch-handler.ts.
+
 import type { TaskScope } from '../base/async/task-scope.ts'
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
 import { type ClusterImage, isBrokerActive, ordinaryBrokers } from '../core/metadata/cluster-image.ts'
@@ -9,7 +10,7 @@ import { describeQuorum } from '../formats/protocol/quorum-admin.ts'
 import { KeyIndexes } from '../io/storage/keys/key-indexes.ts'
 import type { LogDirectory } from '../io/storage/log-directory.ts'
 import { VltavaError } from '../model/errors.ts'
-import type { MetadataOffset, NodeId, TopicPartition } from '../model/ids.ts'
+import type { NodeId, TopicPartition } from '../model/ids.ts'
 import type { NodeFinding } from '../model/problems.ts'
 import { NO_METADATA_YET_MESSAGE } from '../model/stale-metadata.ts'
 import { type InternalTopicFactors, internalTopicFactorsOf } from '../model/topic-replication.ts'
@@ -27,6 +28,7 @@ import { cutFeature } from './cut/cut-feature.ts'
 import { erasureFeature } from './erasure/erasure-feature.ts'
 import { beforeRecordDeletion, beforeTopicDeletion } from './erasure/marker-deletion.ts'
 import type { BrokerFeature, FeatureContext, FeatureMemory } from './feature/broker-feature.ts'
+import { LeadershipConfirmer } from './feature/leadership-confirmer.ts'
 import { ConsumerFetch } from './fetch/consumer-fetch.ts'
 import { FollowerFetch } from './fetch/follower-fetch.ts'
 import { ResponseMemoryBudget } from './fetch/response-memory-budget.ts'
@@ -56,9 +58,9 @@ import { ListOffsetsHandler } from './requests/list-offsets.ts'
 import { IndexBackpressure, ProduceHandler } from './requests/produce-handler.ts'
 import { ProducerIdAllocator } from './requests/producer-ids.ts'
 import { type StandbyFeature, standbyFeature } from './standby/standby-feature.ts'
-import type { TimerCoordinator } from './timers/timer-coordinator.ts'
+import { TimerCoordinator } from './timers/timer-coordinator.ts'
 import { timersFeature } from './timers/timers-feature.ts'
-import type { MarkerWriterOptions } from './transactions/marker-writer.ts'
+import type { MarkerListener } from './transactions/marker-writer.ts'
 import { type TransactionsFeature, transactionsFeature } from './transactions/transactions-feature.ts'
 import type { RemovalBlocker } from './upkeep/compaction-peers.ts'
 import { CutOffCheck } from './upkeep/cut-off-check.ts'
@@ -227,14 +229,12 @@ export class BrokerNode {
     const verifier = new TransactionVerifier(context.peers)
     const onSteppedAside = (): void => this.#onRolesChanged()
     this.cutOffCheck = add(new CutOffCheck(own(), this.lease, this.metadataNotifier, onSteppedAside))
-    const { groups, lagTrends } = add(
-      groupsFeature(own(), { verifier, lagMeter, authorizer: guard.authorizer }),
-    )
+    const { groups, lagTrends } = add(groupsFeature(own(), verifier, lagMeter))
     this.groups = groups
     this.lagTrends = lagTrends
-    const onAppended: MarkerWriterOptions['onAppended'] = (...marker) => this.timers.onMarker(...marker)
+    const onAppended: MarkerListener = (...marker) => this.timers.onMarker(...marker)
     const { transactions, markers, abortHangingTransaction } = add(
-      transactionsFeature(own(), { producerIds, groups, onAppended }),
+      transactionsFeature(own(), producerIds, groups, onAppended),
     )
     this.transactions = transactions
     this.markers = markers
@@ -244,16 +244,18 @@ export class BrokerNode {
     )
     this.shares = shares
     this.queueRetention = retention
-    const { timers } = add(timersFeature(own(), { transactions, verifier, voterClockReader }))
+    const leadership = new LeadershipConfirmer(hosting)
+    const timers = new TimerCoordinator(own(), voterClockReader, { transactions, verifier, leadership })
+    add(timersFeature(timers))
     this.timers = timers
     const journal = journalErasures.bind(null, context, remoteReaders.stores)
-    this.keys = add(keysFeature(own(), { counters, budget, indexes, erasedJobs, shares, timers, journal }))
-    add(jobsFeature(own(), { keys: this.keys, shares, inspector, timers, listOffsets }))
+    this.keys = add(
+      keysFeature(own(), { counters, budget, indexes, erasedJobs, shares, timers, leadership, journal }),
+    )
+    add(jobsFeature(own(), { keys: this.keys, shares, inspector, listOffsets }))
     add(erasureFeature(own(), { jobErrors, letters }))
     add(cutFeature(own(), transactions))
-    const storedMetadataOffset = (): MetadataOffset | null =>
-      options.controllerImage()?.metadataOffset ?? null
-    this.standby = add(standbyFeature({ ...own(), storedMetadataOffset, onChange: context.heartbeatNow }))
+    this.standby = add(standbyFeature(own()))
     this.remote = add(new RemoteStorage(own(), remoteReaders, { groups, timers, queueRetention: retention }))
 
     // The other request handlers.

@@ -357,7 +357,7 @@ export const COMPOSITION_ROOTS: readonly string[] = [
 /** Files that construct and connect the parts of a process. They read best in one piece, so their functions have no length limit. */
 export const WIRING: readonly string[] = [
   'src/broker/broker-node.ts',
-  'src/broker/groups/native-groups.ts',
+  'src/broker/groups/groups-feature.ts',
   'src/broker/groups/native-queues.ts',
   'src/broker/transactions/admin-handlers.ts',
   'src/server/node-server.ts',

@@ -1,10 +1,3 @@
-// Appends the records of a shard (a coordinator's in-memory state for one partition) to that partition, in one leader epoch. In-memory
-// state runs ahead of the log and is never rolled back: a leader never truncates, and rejected appends are retried in order. Responses wait
-// for `whenStored`, so no client sees state that a failover could lose.
-//
-// New records collect in the pending write, which is normally appended once the previous write is committed. If the replicas are far away,
-// that would cost every request an extra round trip, so writes may then overlap: several are in flight at once.
-
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
@@ -20,9 +13,9 @@ import type {
   TransactionMarker,
   TransactionVersion,
 } from '../../model/transactions/transaction.ts'
-import type { CoordinatorTopic } from '../cluster/coordinator-topic.ts'
-import type { FeatureContext } from '../feature/broker-feature.ts'
-import type { LeaderRole } from '../partition/leader-role.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { EncodedRecord, ShardLoader } from './shard-loader.ts'
+import { whenOffsetCommitted } from './shard-loader.ts'
 
 const APPEND_RETRY_MS = 100
 /** How long a lazy write waits for an append that it can share. */
@@ -32,12 +25,6 @@ const DISTANT_REPLICAS_MIN_MS = 4
 const WRITES_IN_FLIGHT_MAX = 16
 /** The next write does not overlap a write with more records than this. That also bounds the records in flight. */
 const OVERLAPPED_RECORDS_MAX = 1_000
-
-export interface EncodedRecord {
-  readonly key: Uint8Array
-  /** null for a tombstone. */
-  readonly value: Uint8Array | null
-}
 
 /** What a write belongs to: a key of the coordinator, or the producer id of a transaction. */
 type WriteKey = string | number
@@ -58,17 +45,10 @@ interface BufferedWrite<R> {
   readonly committed: Deferred<boolean>
 }
 
-export interface ShardWriterOptions<R> extends Pick<FeatureContext, 'environment' | 'tasks'> {
-  readonly topic: CoordinatorTopic
-  readonly role: LeaderRole
-  /** The writer extends this timeout while commits are slow. Otherwise every request would fail although its records are stored. */
-  readonly commitTimeoutMs: number
-  /** May be called as late as the append, so a record must not change after it was passed to the writer. */
-  readonly encode: (record: R) => EncodedRecord
-}
-
 export class ShardWriter<R> {
-  readonly #options: ShardWriterOptions<R>
+  readonly #loader: ShardLoader
+  readonly #commitTimeoutMs: number
+  readonly #encode: (record: R) => EncodedRecord
   readonly #writeTimeoutTimer: WakeTimer
   readonly #lazyWriteTimer: WakeTimer
   readonly #commitTimeout: AdaptiveTimeout
@@ -90,18 +70,25 @@ export class ShardWriter<R> {
   /** Why an append has failed, or a write is overdue. `requireWritable` throws it until the next commit clears it. */
   #writesBlockedReason: string | null = null
 
-  constructor(options: ShardWriterOptions<R>) {
-    this.#options = options
-    this.#commitTimeout = new AdaptiveTimeout(options.environment.clock)
-    this.#writeTimeoutTimer = new WakeTimer(options.environment.clock, () => this.#failOverdueWrites())
-    this.#lazyWriteTimer = new WakeTimer(options.environment.clock, () => this.#newBufferedWrite())
-    this.#overlapTimer = new WakeTimer(options.environment.clock, () => this.#appendWhenDue())
-    options.tasks.own({ cancel: () => this.stop() })
+  /**
+   * @param commitTimeoutMs is extended while commits are slow. Otherwise every request would fail although its records are stored.
+   * @param encode may be called as late as the append, so a record must not change after it was passed to the writer
+   */
+  constructor(loader: ShardLoader, commitTimeoutMs: number, encode: (record: R) => EncodedRecord) {
+    const { clock } = loader.environment
+    this.#loader = loader
+    this.#commitTimeoutMs = commitTimeoutMs
+    this.#encode = encode
+    this.#commitTimeout = new AdaptiveTimeout(clock)
+    this.#writeTimeoutTimer = new WakeTimer(clock, () => this.#failOverdueWrites())
+    this.#lazyWriteTimer = new WakeTimer(clock, () => this.#newBufferedWrite())
+    this.#overlapTimer = new WakeTimer(clock, () => this.#appendWhenDue())
+    loader.tasks.own({ cancel: () => this.stop() })
   }
 
   /** Throws NOT_COORDINATOR or COORDINATOR_NOT_AVAILABLE if new records could not be committed now. */
   requireWritable(): void {
-    const { role } = this.#options
+    const { role } = this.#loader
     if (this.#hasEnded) throw replacedError()
     if (role.stateMachine.isBelowMinIsr)
       throw this.#unavailableError(`${role.describeIsr()}. Start the missing brokers.`)
@@ -137,7 +124,7 @@ export class ShardWriter<R> {
   writeMarker(keys: Iterable<string>, marker: TransactionMarker, version: TransactionVersion): void {
     const write = this.#beginBatch([...keys, marker.producerId])
     write.batchedRecordCount++
-    write.appends.push(() => this.#options.role.appendMarker(marker, version))
+    write.appends.push(() => this.#loader.role.appendMarker(marker, version))
   }
 
   /**
@@ -164,7 +151,7 @@ export class ShardWriter<R> {
     const buffer = this.#pendingWrite?.records ?? this.#lazyRecords
     for (const record of records) buffer.push(record)
     if (this.#pendingWrite === null)
-      this.#lazyWriteTimer.arm(this.#options.environment.clock.monotonicMs() + LAZY_WRITE_DELAY_MS)
+      this.#lazyWriteTimer.arm(this.#loader.environment.clock.monotonicMs() + LAZY_WRITE_DELAY_MS)
   }
 
   /**
@@ -196,7 +183,7 @@ export class ShardWriter<R> {
   }
 
   get #hasEnded(): boolean {
-    return this.#options.role.hasEnded || this.#isStopped
+    return this.#loader.role.hasEnded || this.#isStopped
   }
 
   /** Readies the pending write for a batch of a transaction. The plain records before it are batched first, which keeps the order. */
@@ -208,9 +195,9 @@ export class ShardWriter<R> {
   }
 
   #newBufferedWrite(): BufferedWrite<R> {
-    const { environment, commitTimeoutMs } = this.#options
+    const { environment } = this.#loader
     const createdAtMs = environment.clock.monotonicMs()
-    const deadlineMs = createdAtMs + this.#commitTimeout.atLeast(commitTimeoutMs)
+    const deadlineMs = createdAtMs + this.#commitTimeout.atLeast(this.#commitTimeoutMs)
     const write: BufferedWrite<R> = {
       appends: [],
       batchedRecordCount: 0,
@@ -234,14 +221,14 @@ export class ShardWriter<R> {
     const inFlightCount = this.#inFlightWrites.length
     if (this.#pendingWrite === null || this.#overlapAtMs === null || inFlightCount >= WRITES_IN_FLIGHT_MAX)
       return
-    if (inFlightCount === 0 || this.#overlapAtMs <= this.#options.environment.clock.monotonicMs())
+    if (inFlightCount === 0 || this.#overlapAtMs <= this.#loader.environment.clock.monotonicMs())
       this.#scheduleAppend()
     else if (!this.#isStopped) this.#overlapTimer.arm(this.#overlapAtMs)
   }
 
   /** Appends the buffered records after pending I/O, so that requests already received share the append. */
   #scheduleAppend(): void {
-    const { environment, tasks, topic } = this.#options
+    const { environment, tasks, topic } = this.#loader
     this.#overlapAtMs = null
     environment.clock.afterPendingIo(() => {
       if (tasks.isStopped) this.stop()
@@ -251,7 +238,7 @@ export class ShardWriter<R> {
   }
 
   async #commitPendingWrite(): Promise<void> {
-    const { role, environment } = this.#options
+    const { role, environment } = this.#loader
     const write = this.#pendingWrite!
     const startedAtMs = environment.clock.monotonicMs()
     this.#inFlightWrites.push(write)
@@ -290,11 +277,11 @@ export class ShardWriter<R> {
   #addBatches(write: BufferedWrite<R>, records: readonly R[], header: AssignedBatchHeaderFields): void {
     if (records.length === 0) return
     write.batchedRecordCount += records.length
-    for (const batch of toBatches(records, header, this.#options))
+    for (const batch of toBatches(records, header, this.#encode, this.#loader.environment))
       write.appends.push(() => {
         // Reset the offset and epoch that a failed append may have assigned.
         writeBaseOffsetAndEpoch(batch, 0, { baseOffset: 0, leaderEpoch: -1 })
-        return this.#options.role.appendValidated(batch, -1, false)
+        return this.#loader.role.appendValidated(batch, -1, false)
       })
   }
 
@@ -305,7 +292,7 @@ export class ShardWriter<R> {
    */
   #appendAll(appends: readonly Append[]): Promise<Offset | null> {
     let writtenCount = 0
-    const { tasks, topic } = this.#options
+    const { tasks, topic } = this.#loader
     const onFailure = ({ message }: VltavaError): void => {
       this.#writesBlockedReason = message
     }
@@ -327,7 +314,7 @@ export class ShardWriter<R> {
   }
 
   #failOverdueWrites(): void {
-    const { environment, role } = this.#options
+    const { environment, role } = this.#loader
     for (const write of [...this.#inFlightWrites, this.#pendingWrite]) {
       if (write === null) continue
       if (write.deadlineMs > environment.clock.monotonicMs()) this.#writeTimeoutTimer.arm(write.deadlineMs)
@@ -339,21 +326,12 @@ export class ShardWriter<R> {
   }
 
   #unavailableError(reason: string): VltavaError {
-    const { role, topic } = this.#options
+    const { role, topic } = this.#loader
     return new VltavaError(
       'COORDINATOR_NOT_AVAILABLE',
       `Partition ${role.partition} of ${topic.name} cannot store changes of ${topic.contents}: ${reason}`,
     )
   }
-}
-
-/** Resolves to false if the leadership ended before the high watermark reached the offset. */
-export function whenOffsetCommitted(role: LeaderRole, endOffset: Offset): Promise<boolean> {
-  if (role.hasEnded) return Promise.resolve(false)
-  return new Promise((resolve) => {
-    role.pendingAcks.add({ endOffset, isInternal: true, settle: (error) => resolve(error === null) })
-    role.pendingAcks.release(role.highWatermark)
-  })
 }
 
 function replacedError(): VltavaError {
@@ -363,7 +341,8 @@ function replacedError(): VltavaError {
 function* toBatches<R>(
   records: readonly R[],
   header: AssignedBatchHeaderFields,
-  { environment: { cpu, clock }, encode }: ShardWriterOptions<R>,
+  encode: (record: R) => EncodedRecord,
+  { cpu, clock }: BrokerEnvironment,
 ): Generator<Uint8Array> {
   const timestampMs = Math.max(0, Math.floor(clock.wallMs()))
   const options = { cpu, maxBytes: MAX_MESSAGE_BYTES_DEFAULT, expectedBytes: 128 * (records.length + 1) }

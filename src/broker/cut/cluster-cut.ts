@@ -1,13 +1,3 @@
-// Takes one consistent cut through all partitions, for a backup or a standby (docs/adr/0063-a-backup-is-one-cut.md):
-//
-// 1. Every transaction coordinator starts a hold: it sends no new commit or abort markers, and finishes those in flight.
-// 2. The leaders of `__consumer_offsets` report their high watermarks, then those of the timers' topic, and then all others. So no
-// committed offset is ahead of its data.
-// 3. The coordinators end their holds, and confirm that the holds had not expired. A hold has a time limit, called its lease.
-// 4. The quorum confirms that no leader was deposed, and that no partition was missed.
-//
-// A backup leaves out the partitions that have had no leader for a while, and is then partial.
-
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { type ClusterImage, partitionOf, type TopicImage } from '../../core/metadata/cluster-image.ts'
@@ -34,7 +24,7 @@ import type { PartitionCut } from '../../model/object-storage/backup-partition.t
 import { newBackupToken } from '../../model/object-storage/backup-state.ts'
 import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
-import { PEER_TIMEOUT } from './partition-cut.ts'
+import { PEER_TIMEOUT } from './cut-feature.ts'
 
 /** The first lease is short, because transactions wait for its end if this broker dies. It doubles whenever a cut needs more time. */
 const FIRST_LEASE_MS = 1_000
@@ -124,7 +114,7 @@ export class ClusterCutter {
     if (changed !== undefined)
       throw new VltavaError(
         'FENCED_LEADER_EPOCH',
-        `${partitionName(changed)} got a new leader during the cut.`,
+        `${partitionLabel(changed)} got a new leader during the cut.`,
       )
     const exists = ({ topicId }: TopicPartition): boolean => image.topics.has(topicId)
     return {
@@ -166,7 +156,7 @@ export class ClusterCutter {
     const omitted = new Map<PartitionKey, AssignedPartition>()
     let awaited: string | undefined
     for (const each of all) {
-      const problem = each.leader === null ? `${partitionName(each)} has no leader.` : problems.get(each.key)
+      const problem = each.leader === null ? `${partitionLabel(each)} has no leader.` : problems.get(each.key)
       if (problem === undefined) this.#outages.noteAvailable(each.key)
       else if (this.#outages.noteUnavailable(each.key)) omitted.set(each.key, each)
       else awaited ??= problem
@@ -243,7 +233,7 @@ export class ClusterCutter {
   }
 }
 
-export function partitionName({ topic, partition }: Pick<Leadership, 'topic' | 'partition'>): string {
+export function partitionLabel({ topic, partition }: AssignedPartition): string {
   return `Partition ${partition} of ${topic.name}`
 }
 

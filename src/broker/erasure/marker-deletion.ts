@@ -1,5 +1,6 @@
 // Holds back a deletion that would take erasure markers with it, until the copies of the erased records are gone. The brokers that hold dead
 // letters and job results learn of an erasure only from its marker, so without the marker those copies would stay for good (ADR 117).
+
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { type ClusterImage, isBrokerUnfenced, type TopicImage } from '../../core/metadata/cluster-image.ts'
 import type { AnyApi, RequestOf } from '../../formats/protocol/api.ts'
@@ -9,8 +10,8 @@ import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset, TopicId } from '../../model/ids.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
-import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { Partition } from '../partition/partition.ts'
+import type { HostingContext } from '../partition/partition-registry.ts'
 
 /** The wait also ends after half of the request's time, so that the caller gets the reason, and not a timeout. */
 const WAIT_MAX_MS = 10_000
@@ -20,7 +21,6 @@ const MARKER_REQUEST_TIMEOUT_MS = 1_000
 const REMOVAL_REQUEST_TIMEOUT_MS = 3_000
 const CONCURRENT_REQUESTS = 64
 
-type Context = Pick<FeatureContext, 'environment' | 'peers' | 'newestImage' | 'freshImage' | 'tasks'>
 /** `maybe` if a partition has no leader, or its leader could not tell. That counts as `yes`, and is asked again. */
 type HasMarkers = 'yes' | 'no' | 'maybe'
 
@@ -29,7 +29,7 @@ type HasMarkers = 'yes' | 'no' | 'maybe'
  * @throws VltavaError POLICY_VIOLATION
  */
 export function beforeTopicDeletion<A extends AnyApi>(
-  context: Context,
+  context: HostingContext,
   api: A,
   request: RequestOf<A>,
 ): Promise<void> | null {
@@ -51,7 +51,7 @@ export function beforeTopicDeletion<A extends AnyApi>(
  * @throws VltavaError POLICY_VIOLATION
  */
 export async function beforeRecordDeletion(
-  context: Context,
+  context: HostingContext,
   { topicId, keyIndex, log }: Partition,
   endOffset: Offset,
   timeoutMs: number,
@@ -74,7 +74,7 @@ export async function beforeRecordDeletion(
   keyIndex.deletedErasure = Math.max(keyIndex.deletedErasure, marker ?? -1)
 }
 
-function deadlineOf({ environment }: Context, timeoutMs: number): number {
+function deadlineOf({ environment }: HostingContext, timeoutMs: number): number {
   return environment.clock.monotonicMs() + Math.min(WAIT_MAX_MS, timeoutMs / 2)
 }
 
@@ -91,7 +91,10 @@ function deletedTopicOf(
   return change.type === 'delete' && !validateOnly ? ({ topics }) => topics.get(change.topicId) : null
 }
 
-async function findMarkers({ peers }: Context, { topicId, partitions }: TopicImage): Promise<HasMarkers> {
+async function findMarkers(
+  { peers }: HostingContext,
+  { topicId, partitions }: TopicImage,
+): Promise<HasMarkers> {
   let result: HasMarkers = 'no'
   await forEachConcurrently(partitions, CONCURRENT_REQUESTS, async ({ partition, leader }) => {
     if (leader === null && result === 'no') result = 'maybe'
@@ -110,7 +113,7 @@ async function findMarkers({ peers }: Context, { topicId, partitions }: TopicIma
 }
 
 async function whenCopiesAreGone(
-  context: Context,
+  context: HostingContext,
   topicId: TopicId,
   find: () => Promise<HasMarkers>,
   deadlineMs: number,
@@ -174,7 +177,11 @@ function findAbsentHolder(
 }
 
 /** Resolves to the cause and the remedy, or to null. It names no other topic, which the caller may not be allowed to know. */
-async function findObstacle({ peers }: Context, brokerId: NodeId, topicId: TopicId): Promise<string | null> {
+async function findObstacle(
+  { peers }: HostingContext,
+  brokerId: NodeId,
+  topicId: TopicId,
+): Promise<string | null> {
   try {
     const options = { timeoutMs: REMOVAL_REQUEST_TIMEOUT_MS }
     const { reason } = (await peers.toBroker(brokerId, removeErasedCopies, { topicId }, options)).body

@@ -16,13 +16,8 @@ import type { GroupCoordinator } from './group-coordinator.ts'
 
 const LIST_TOPICS_TIMEOUT_MS = 5_000
 
-interface Services {
-  readonly groups: GroupCoordinator
-  readonly peers: Peers
-}
-
 export async function checkDeadLetterConfig(
-  services: Services,
+  { groups, peers }: { readonly groups: GroupCoordinator; readonly peers: Peers },
   request: Pick<RequestOf<typeof alterConfigs>, 'resource' | 'name' | 'changes'>,
   permissions: Permissions,
 ): Promise<void> {
@@ -30,7 +25,7 @@ export async function checkDeadLetterConfig(
   if (deadLetterTopic === null) return
   throwIfDenied(permissions.check('write', 'topic', deadLetterTopic))
   const groupId = request.name
-  const topics = await topicsOfGroup(services, groupId)
+  const topics = await topicsOfGroup(groups, peers, groupId)
   // The message does not name the topic, which the caller may not be allowed to describe.
   if (topics.some((topic) => permissions.check('read', 'topic', topic)))
     throw new VltavaError(
@@ -40,7 +35,11 @@ export async function checkDeadLetterConfig(
   if (topics.includes(deadLetterTopic)) throw deadLetterCycleError(groupId, deadLetterTopic)
 }
 
-async function topicsOfGroup({ groups, peers }: Services, groupId: string): Promise<readonly TopicName[]> {
+async function topicsOfGroup(
+  groups: GroupCoordinator,
+  peers: Peers,
+  groupId: string,
+): Promise<readonly TopicName[]> {
   try {
     const { brokerId } = await groups.find(groupId, { create: false })
     const timeout = { timeoutMs: LIST_TOPICS_TIMEOUT_MS }

@@ -1,5 +1,5 @@
 // The group coordinator (docs/adr/0031-groups-live-in-a-compacted-topic.md). For each partition of the offsets topic that this broker
-// leads, it has a shard with that partition's groups in memory, and routes requests to it. It is protocol-neutral: native-groups.ts and
+// leads, it has a shard with that partition's groups in memory, and routes requests to it. It is protocol-neutral: groups-feature.ts and
 // kafka/groups translate requests.
 //
 // A share group is a queue. A marker is the batch that commits or aborts a transaction in one partition. Offsets that are committed in a
@@ -7,6 +7,7 @@
 
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
+import { changedKeys } from '../../base/layered-map.ts'
 import type {
   JoinRequest,
   MemberGeneration,
@@ -14,7 +15,13 @@ import type {
   RemovalResults,
   SyncRequest,
 } from '../../core/groups/classic-group.ts'
-import type { JoinResult, PartitionSet, SyncResult, TopicCatalog } from '../../core/groups/context.ts'
+import type {
+  JoinResult,
+  PartitionSet,
+  SyncResult,
+  TopicCatalog,
+  TopicInfo,
+} from '../../core/groups/context.ts'
 import type {
   CommitResults,
   Group,
@@ -24,13 +31,18 @@ import type {
 import type { NamedPartition } from '../../core/groups/group-records.ts'
 import type { GroupView, OffsetView, ShareGroupView } from '../../core/groups/group-views.ts'
 import type { Heartbeat, HeartbeatResult, LeaveRequest, MemberState } from '../../core/groups/membership.ts'
-import { partitionOf } from '../../core/metadata/cluster-image.ts'
-import { withGroupConfigs } from '../../core/metadata/settings/group-configs.ts'
+import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
+import { queueDeadLettersRefusal } from '../../core/metadata/settings/topic-rules.ts'
 import type { CoordinatorPosition } from '../../model/coordinator-position.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { PartitionIndex, TopicName, TopicPartition } from '../../model/ids.ts'
+import {
+  type PartitionIndex,
+  partitionKey,
+  type TopicId,
+  type TopicName,
+  type TopicPartition,
+} from '../../model/ids.ts'
 import { budgetBytes } from '../../model/memory-budgets.ts'
-import { restoredEpochOf } from '../../model/object-storage/remote-log.ts'
 import { generationOf } from '../../model/recovery.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type {
@@ -38,24 +50,19 @@ import type {
   TransactionMarker,
   TransactionVersion,
 } from '../../model/transactions/transaction.ts'
-import type { Authorizer } from '../../security/acl/authorizer.ts'
 import { type FoundCoordinator, GROUP_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
-import { CoordinatorFinder } from '../coordinator-runtime/coordinator-finder.ts'
-import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
+import { CoordinatorFinder, CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
 import { recoveredEndOffset } from '../partition/leader-role.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'
 import type { LagMeter } from '../requests/lag-meter.ts'
-import { CommitEpochs } from './commit-epochs.ts'
+import { type GroupCounts, type GroupsContext, groupSettingsOf, heartbeatDelayMs } from './group-context.ts'
 import { GroupHistories } from './group-histories.ts'
 import { GroupMemory } from './group-memory.ts'
-import { type GroupCounts, GroupShard, type ListedGroup } from './group-shard.ts'
-import { heartbeatDelayMs } from './heartbeat-delay.ts'
-import { ImageCatalog } from './image-catalog.ts'
-import { LogEndLookup } from './log-end-lookup.ts'
+import { GroupShard, type ListedGroup, type TransactionalCommit } from './group-shard.ts'
+import { CommitEpochs, LogEndLookup } from './log-end-lookup.ts'
 import { type MemberConnection, memberKey } from './member-connection-tracker.ts'
-import type { TransactionalCommit } from './offset-transactions.ts'
 import { OffsetValidator } from './offset-validator.ts'
 import { AWAITED_OFFSETS_MAX, type OffsetWait, type WaitingConnection } from './offset-waiters.ts'
 import { ShareGroupCoordinator } from './share-group-coordinator.ts'
@@ -65,13 +72,6 @@ import { ShareGroupCoordinator } from './share-group-coordinator.ts'
  * wait would delay a Kafka connection's heartbeats.
  */
 const STABLE_OFFSETS_WAIT_MS = 500
-
-export interface GroupCoordinatorOptions extends Omit<FeatureContext, 'settings'> {
-  readonly settings: GroupSettings
-  readonly authorizer: Authorizer
-  readonly verifier: TransactionVerification
-  readonly lagMeter: Pick<LagMeter, 'measure'>
-}
 
 interface OffsetsRead {
   /** null for all partitions. */
@@ -85,12 +85,12 @@ interface OffsetsRead {
 
 /** Request methods can throw VltavaError synchronously or reject with it. */
 export class GroupCoordinator {
+  readonly context: GroupsContext
   readonly counts: GroupCounts = { commits: 0, rebalances: 0 }
   readonly memory: GroupMemory
   /** The recent lag of each group, for the console's charts. */
   readonly histories: GroupHistories
   readonly shareGroups: ShareGroupCoordinator
-  readonly #options: GroupCoordinatorOptions
   readonly #finder: CoordinatorFinder
   readonly #shards: CoordinatorShards<GroupShard>
   readonly #logEndLookup: LogEndLookup
@@ -99,57 +99,40 @@ export class GroupCoordinator {
   /** Each member's last commit that is waiting for a log end lookup. Later commits queue behind it. */
   readonly #lastWaitingCommitByMember = new Map<string, Promise<unknown>>()
   readonly #offsetExpiry: PeriodicTask
-  /** The topics of the current metadata image, as the groups see them. */
   #catalog: ImageCatalog
 
-  constructor(options: GroupCoordinatorOptions) {
-    const { environment, registry, settings, verifier } = options
-    const waitBudget = { freeOffsets: AWAITED_OFFSETS_MAX }
-    this.#options = options
-    this.#finder = new CoordinatorFinder(GROUP_COORDINATOR_TOPIC, options)
-    this.#shards = new CoordinatorShards({
-      ...options,
-      topic: GROUP_COORDINATOR_TOPIC,
-      createShard: (loader) =>
-        new GroupShard({
-          environment,
-          settings,
-          loader,
-          verifier,
-          counts: this.counts,
-          memory: this.memory,
-          histories: this.histories,
-          waitBudget,
-          // Records of earlier leader epochs come from a standby's point or a backup. The shard removes the members that they name.
-          restoredEpoch: Math.max(
-            registry.appliedImage.recovery?.pointEpoch ?? 0,
-            restoredEpochOf(partitionOf(registry.appliedImage, loader.role)?.remoteLog) ?? 0,
-          ),
-          catalog: () => this.#catalog,
-          settingsFor: (groupId) => this.settingsFor(groupId),
-        }),
-    })
+  constructor(feature: FeatureContext, verifier: TransactionVerification, lagMeter: LagMeter) {
+    const { environment, registry, settings, tasks } = feature
     this.memory = new GroupMemory(environment)
     this.histories = new GroupHistories(
       environment.clock,
       budgetBytes('group_history', environment.process.memoryMaxBytes),
     )
-    const lookup = new LogEndLookup(options)
-    const epochs = new CommitEpochs(options, lookup)
-    this.#logEndLookup = lookup
-    this.#offsetValidator = new OffsetValidator({ ...options, shards: this.#shards, lookup, epochs })
-    this.shareGroups = new ShareGroupCoordinator({
-      ...options,
-      epochs,
+    const context: GroupsContext = {
+      ...feature,
+      verifier,
+      lagMeter,
+      counts: this.counts,
+      memory: this.memory,
       histories: this.histories,
-      shards: this.#shards,
+      waitBudget: { freeOffsets: AWAITED_OFFSETS_MAX },
       catalog: () => this.#catalog,
-      settingsFor: (groupId) => this.settingsFor(groupId),
-    })
+    }
+    this.context = context
+    this.#finder = new CoordinatorFinder(context, GROUP_COORDINATOR_TOPIC)
+    this.#shards = new CoordinatorShards(
+      context,
+      GROUP_COORDINATOR_TOPIC,
+      (loader) => new GroupShard(context, loader),
+    )
+    this.#logEndLookup = new LogEndLookup(context)
+    const epochs = new CommitEpochs(context, this.#logEndLookup)
+    this.#offsetValidator = new OffsetValidator(context, this.#shards, this.#logEndLookup, epochs)
+    this.shareGroups = new ShareGroupCoordinator(context, this.#shards, epochs)
     this.#catalog = new ImageCatalog(registry.appliedImage)
-    this.#offsetExpiry = options.tasks.every(
+    this.#offsetExpiry = tasks.every(
       { name: 'offset-expiry', onError: 'fatal', isCleanup: true },
-      () => (this.#shards.size > 0 ? settings.retentionCheckIntervalMs : NEVER),
+      () => (this.#shards.size > 0 ? settings.groups.retentionCheckIntervalMs : NEVER),
       (run) => this.#expireOffsets(run),
     )
   }
@@ -157,7 +140,7 @@ export class GroupCoordinator {
   /** Call after the local partitions have taken their roles from a new metadata image. */
   onMetadataImageApplied(): void {
     const before = this.#catalog
-    this.#catalog = new ImageCatalog(this.#options.registry.appliedImage)
+    this.#catalog = new ImageCatalog(this.context.registry.appliedImage)
     this.#shards.onMetadataImageApplied()
     if (this.#shards.size > 0 && this.#catalog.differsFrom(before))
       for (const shard of this.#shards.active()) shard.forEachGroup((group, ctx) => group.topicsChanged(ctx))
@@ -204,8 +187,7 @@ export class GroupCoordinator {
 
   /** This broker's settings, overridden by the configs of the group. */
   settingsFor(groupId: string): GroupSettings {
-    const { registry, settings } = this.#options
-    return withGroupConfigs(settings, registry.appliedImage.groupConfigs.get(groupId))
+    return groupSettingsOf(this.context, groupId)
   }
 
   /** The delay until the next heartbeat, for a heartbeat response that is sent now. */
@@ -214,7 +196,7 @@ export class GroupCoordinator {
     return heartbeatDelayMs(
       heartbeatIntervalMs,
       sessionTimeoutMs,
-      this.#options.environment.clock.monotonicMs(),
+      this.context.environment.clock.monotonicMs(),
     )
   }
 
@@ -241,7 +223,7 @@ export class GroupCoordinator {
   /** How far the group's log reaches, now and at the last forced recovery. It shows whether a recovery has undone an earlier change. */
   positionOf(groupId: string): CoordinatorPosition {
     const { role } = this.#shards.forKey(groupId)
-    const { recovery } = this.#options.registry.appliedImage
+    const { recovery } = this.context.registry.appliedImage
     return {
       recoveryCount: generationOf(recovery?.recoveryId ?? null),
       endOffset: role.log.logEndOffset,
@@ -352,11 +334,11 @@ export class GroupCoordinator {
     { requested, requireStable, ignoresEpochs }: OffsetsRead,
     read: (group: Group, catalog: TopicCatalog) => T,
   ): Promise<T> {
-    const { clock } = this.#options.environment
+    const { clock } = this.context.environment
     const partitions = requireStable ? requested : []
     // With `requireStable`, first confirm that this broker is still the coordinator. A deposed one would miss the offsets that transactions
     // have committed at its successor, and the consumer would process their input again.
-    if (partitions?.length !== 0 && this.#options.registry.appliedImage.topicIds.has(TRANSACTIONS_TOPIC))
+    if (partitions?.length !== 0 && this.context.registry.appliedImage.topicIds.has(TRANSACTIONS_TOPIC))
       await this.#shards.forKey(groupId).confirmLeadership()
     const deadlineMs = clock.monotonicMs() + STABLE_OFFSETS_WAIT_MS
     while (clock.monotonicMs() < deadlineMs) {
@@ -413,7 +395,7 @@ export class GroupCoordinator {
 
   async listShareGroups(
     partition: PartitionIndex,
-  ): Promise<readonly Pick<ListedGroup, 'groupId' | 'members'>[]> {
+  ): Promise<readonly { readonly groupId: string; readonly members: number }[]> {
     const listed = await this.#shards
       .forPartition(partition)
       .list(({ groupId, share }) => (share === null ? [] : [{ groupId, members: share.members.size }]))
@@ -500,10 +482,64 @@ export class GroupCoordinator {
 
   /** Deletes expired committed offsets, unless the wall clock is untrusted and may have jumped forward. */
   async #expireOffsets(run: TaskRun): Promise<void> {
-    const { clockCheck, settings } = this.#options
+    const { clockCheck, settings } = this.context
     const { wallMs, isTrusted } = await clockCheck.now()
     if (!isTrusted) return run.skip()
     for (const shard of this.#shards.active())
-      shard.forEachGroup((group, ctx) => group.expireOffsets(wallMs - settings.retentionMs, ctx))
+      shard.forEachGroup((group, ctx) => group.expireOffsets(wallMs - settings.groups.retentionMs, ctx))
+  }
+}
+
+/** Looks up topics in one metadata image for the group coordinator, and caches the results. */
+class ImageCatalog implements TopicCatalog {
+  /**
+   * The topics that a restore of a single topic from a backup is about to create. A group gets its offsets in such a topic before the topic
+   * exists, and must not take them for offsets in a deleted topic.
+   */
+  readonly restoring = new Map<TopicId, TopicName>()
+  /** The number of forced recoveries in the history of the cluster. */
+  readonly recoveryCount: number
+  readonly #image: ClusterImage
+  readonly #cache = new Map<TopicId, TopicInfo>()
+
+  constructor(image: ClusterImage) {
+    this.#image = image
+    this.recoveryCount = generationOf(image.recovery?.recoveryId ?? null)
+    // `topic` is null in the restore of a whole cluster. `stepCount` is the number of the restore's metadata batches that are committed.
+    for (const { topic, status, stepCount } of image.restores.values())
+      if (topic !== null && status === 'creating' && stepCount === 0)
+        this.restoring.set(topic.topicId, topic.name)
+  }
+
+  byName(name: TopicName): TopicInfo | null {
+    return this.byId(this.#image.topicIds.get(name) ?? '')
+  }
+
+  byId(topicId: TopicId): TopicInfo | null {
+    const cached = this.#cache.get(topicId)
+    if (cached !== undefined) return cached
+    const { topics, brokers } = this.#image
+    const topic = topics.get(topicId)
+    if (topic === undefined) return null
+    const partitions = topic.partitions.map(({ partition, replicas }) => ({
+      key: partitionKey(topicId, partition),
+      racks: replicas.flatMap((brokerId) => brokers.get(brokerId)?.rack ?? []),
+    }))
+    // `deadLettersRefusal` is why a queue may not write its dead letters to this topic; null if it may.
+    const info = { topicId, name: topic.name, deadLettersRefusal: queueDeadLettersRefusal(topic), partitions }
+    this.#cache.set(topicId, info)
+    return info
+  }
+
+  /**
+   * Whether a topic was created, deleted or given more partitions since `other`, or a topic is no longer among those that are `restoring`.
+   */
+  differsFrom(other: ImageCatalog): boolean {
+    if ([...other.restoring.keys()].some((topicId) => !this.restoring.has(topicId))) return true
+    const { topics } = other.#image
+    return changedKeys(topics, this.#image.topics).some(
+      (topicId) =>
+        topics.get(topicId)?.partitions.length !== this.#image.topics.get(topicId)?.partitions.length,
+    )
   }
 }

@@ -25,7 +25,7 @@ export class GroupMemory {
   readonly #usage = new Map<Group, GroupMemoryUsage>()
   readonly #warnings: RateLimitedLog
 
-  constructor(environment: Pick<BrokerEnvironment, 'clock' | 'log' | 'process'>) {
+  constructor(environment: BrokerEnvironment) {
     const { memoryMaxBytes } = environment.process
     this.#groupsBudget = { usedBytes: 0, limitBytes: budgetBytes('groups', memoryMaxBytes) }
     this.#membersBudget = { usedBytes: 0, limitBytes: budgetBytes('group_members', memoryMaxBytes) }

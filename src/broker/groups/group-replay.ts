@@ -13,8 +13,7 @@ import { visitRecords } from '../../formats/record/batch-reader.ts'
 import { readMarker } from '../../formats/record/transaction-marker.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'
-import { LatestValueReplay } from '../coordinator-runtime/latest-value-replay.ts'
-import type { Replay } from '../coordinator-runtime/shard-loader.ts'
+import { LatestValueReplay, type Replay } from '../coordinator-runtime/shard-loader.ts'
 
 /**
  * Rebuilds the groups and open transactions that one partition of `__consumer_offsets` stores, from its batches in log order. A coordinator

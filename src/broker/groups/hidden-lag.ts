@@ -12,23 +12,18 @@ import {
 import { retryTopicName } from '../../model/queues/dead-letter-format.ts'
 import type { LagMeter } from '../requests/lag-meter.ts'
 
-export interface HiddenLagParts {
-  readonly image: () => ClusterImage
-  readonly lagMeter: Pick<LagMeter, 'measure'>
-}
-
 /**
  * Returns the ids of the groups whose lag is partly hidden. A monitor often has no ACL for the retry topics of the topics that it sees.
  * Those are measured, and count as hidden lag unless their lag is known to be 0. Any other hidden topic counts without a measurement, or
  * the result would tell the caller whether that topic has traffic.
  */
 export async function groupsWithHiddenLag(
-  { image, lagMeter }: HiddenLagParts,
+  { topics }: ClusterImage,
+  lagMeter: LagMeter,
   groups: readonly Pick<GroupView, 'groupId' | 'kind' | 'members' | 'positions'>[],
   isVisible: (topic: string) => boolean,
 ): Promise<ReadonlySet<string>> {
   const hiding = new Set<string>()
-  const { topics } = image()
   // The offsets in hidden retry topics, for the groups that have no other hidden topic.
   const unknown = groups.flatMap((group) => {
     if (!readsHiddenTopic(group, isVisible)) return []

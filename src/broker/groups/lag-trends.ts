@@ -3,17 +3,21 @@
 //   request can report it.
 // - The console's charts show the last hour of groups and queues (ADR 46). `groups.histories` keeps those series, within a budget. They
 //   grow by one *step* every few samples.
-//
-// `probeGroup` lists the offsets of a group that a step must measure, and turns their lags into one reading of the group.
+
+import type { GroupView, ShareGroupView } from '../../core/groups/group-views.ts'
+import type { RequestOf } from '../../formats/protocol/api.ts'
+import type { measureLag } from '../../formats/protocol/groups/measure-lag.ts'
 import type { GroupHistoryResponse } from '../../formats/protocol/surveys/group-history.ts'
 import {
   type GroupOffset,
   groupOffsets,
   isIncludedInLag,
   type LagTrend,
+  largestLag,
+  sumOfLags,
   unsubscribedTopicMatcher,
 } from '../../model/group-lag.ts'
-import { type PartitionKey, partitionKey, type TopicId } from '../../model/ids.ts'
+import { type PartitionKey, partitionKey, type TopicId, type TopicName } from '../../model/ids.ts'
 import {
   LAG_SAMPLE_INTERVAL_MS,
   type LagSample,
@@ -25,17 +29,14 @@ import {
   LAG_SCAN_PARTITIONS_MAX,
   TRAFFIC_HISTORY_STEP_MS,
 } from '../../model/limits.ts'
-import type { FeatureContext } from '../feature/broker-feature.ts'
-import type { Lag, LagMeter } from '../requests/lag-meter.ts'
+import { retryTopicName } from '../../model/queues/dead-letter-format.ts'
+import { unfinishedCount } from '../../model/queues/share-state.ts'
+import type { Lag } from '../requests/lag-meter.ts'
+import type { GroupsContext } from './group-context.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
-import { type GroupProbe, probeGroup } from './group-readings.ts'
+import type { GroupExtent, GroupReading } from './group-histories.ts'
 
 const SAMPLES_PER_STEP = TRAFFIC_HISTORY_STEP_MS / LAG_SAMPLE_INTERVAL_MS
-
-export interface LagTrendsOptions extends Omit<FeatureContext, 'settings'> {
-  readonly lagMeter: Pick<LagMeter, 'measure'>
-  readonly groups: Pick<GroupCoordinator, 'groupViews' | 'allGroups' | 'viewOf' | 'histories'>
-}
 
 /** The recent samples behind the trend of one partition. They are no part of the charts. */
 interface LagHistory {
@@ -56,17 +57,19 @@ function keyOf({ topicId, partition }: Positions[number]): PartitionKey {
 }
 
 export class LagTrends {
-  readonly #options: LagTrendsOptions
+  readonly #context: GroupsContext
+  readonly #groups: GroupCoordinator
   /** Lag samples by group id, for lagging partitions only. Rebuilt at each sample to bound its size. */
   #lagHistoriesByGroup = new Map<string, ReadonlyMap<PartitionKey, LagHistory>>()
   #sampleCount = 0
 
-  constructor(options: LagTrendsOptions) {
-    this.#options = options
+  constructor(groups: GroupCoordinator) {
+    this.#context = groups.context
+    this.#groups = groups
   }
 
   start(): void {
-    const { environment, tasks } = this.#options
+    const { environment, tasks } = this.#context
     const onFailure = (error: Error): void => environment.log.error('lag-not-measured', { error })
     tasks.every(
       { name: 'lag-sampling', onError: { retry: Error, backoff: LAG_SAMPLE_INTERVAL_MS, onFailure } },
@@ -91,7 +94,7 @@ export class LagTrends {
    * not describe one of them gets none.
    */
   async history(groupId: string, isVisible: (topic: string) => boolean): Promise<GroupHistoryResponse> {
-    const { groups } = this.#options
+    const groups = this.#groups
     const probe = probeGroup(await groups.viewOf(groupId), this.#partitionsCount)
     if (!probe.topics.every(isVisible)) return { history: null, absence: 'acls' }
     const series = groups.histories.open(groupId, probe)
@@ -101,14 +104,14 @@ export class LagTrends {
   }
 
   readonly #partitionsCount = (topicId: TopicId): number =>
-    this.#options.registry.appliedImage.topics.get(topicId)?.partitions.length ?? 0
+    this.#context.registry.appliedImage.topics.get(topicId)?.partitions.length ?? 0
 
   /**
    * Takes one sample for the trends, and with `endsStep` also ends a step of the charts' histories. A trend needs only the high watermarks,
    * so it reuses those that the histories measure anyway.
    */
   async #measure(endsStep: boolean): Promise<void> {
-    const { environment, lagMeter } = this.#options
+    const { environment, lagMeter } = this.#context
     const measure = async (positions: Positions, skipsAges: boolean): Promise<Lags> =>
       positions.length === 0 ? [] : await lagMeter.measure({ relay: true, positions, skipsAges })
     const groups = this.#chooseGroups()
@@ -129,10 +132,9 @@ export class LagTrends {
    * those offsets within one lag request.
    */
   #beginHistoryStep(): { readonly positions: Positions; end(lags: Lags): void } {
-    const { groups } = this.#options
-    const { histories } = groups
+    const { histories } = this.#groups
     const chosen = histories.choose(
-      Array.from(groups.allGroups(), ({ groupId, hasMembers, view }) => ({
+      Array.from(this.#groups.allGroups(), ({ groupId, hasMembers, view }) => ({
         groupId,
         hasMembers,
         extent: () => probeGroup(view(), this.#partitionsCount),
@@ -182,7 +184,7 @@ export class LagTrends {
     const chosen: SampledGroup[] = []
     let slotsLeft = LAG_METRIC_PARTITIONS_MAX
     let scannedCount = 0
-    for (const view of this.#options.groups.groupViews({ withMembersOnly: true })) {
+    for (const view of this.#groups.groupViews({ withMembersOnly: true })) {
       const all = groupOffsets(view, this.#partitionsCount)
       const isUnsubscribed = unsubscribedTopicMatcher(view)
       const offsets = all.filter((each) => isIncludedInLag(view.kind, each) && !isUnsubscribed(each.topic))
@@ -194,5 +196,129 @@ export class LagTrends {
       if (slotsLeft === 0 || scannedCount >= LAG_SCAN_PARTITIONS_MAX) break
     }
     return chosen
+  }
+}
+
+type Position = RequestOf<typeof measureLag>['positions'][number] & { readonly topic: TopicName }
+type Figures = Omit<GroupReading, 'retryEnds'>
+
+interface GroupProbe extends GroupExtent {
+  /** The offsets whose lag must be measured; at most `partitionCount` of them. */
+  readonly positions: readonly Position[]
+  /** @param lags one for each of `positions` */
+  readonly read: (lags: readonly (Lag | null)[]) => GroupReading
+}
+
+interface Probe extends Omit<GroupProbe, 'read'> {
+  /** The topics in which a queue has unfinished records below the measured position, which the lag there does not show. */
+  readonly busyTopics: readonly TopicName[]
+  readonly sum: (lags: readonly (Lag | null)[]) => Figures
+}
+
+const UNKNOWN: Figures = { lag: null, lagMs: null, backoff: null, offsets: null }
+
+/**
+ * Lists the offsets of one group that a step must measure, and turns their lags into one reading of the group. That needs only the
+ * coordinator's state and the ends of the logs. So all groups together cost one measure-lag request to each leader, and no queue has to be
+ * loaded there.
+ *
+ * A retry topic carries replayed dead letters to one group. A reading's `retryEnds` has the sum of the high watermarks of each retry topic
+ * that the group has drained, and null for the others.
+ */
+function probeGroup(
+  view: GroupView | ShareGroupView,
+  partitionsCount: (topicId: TopicId) => number,
+): GroupProbe {
+  const { topics, partitionCount, positions, busyTopics, sum } =
+    'positions' in view ? probeConsumerGroup(view, partitionsCount) : probeQueue(view)
+  const retryTopics = new Set(topics.map((topic) => retryTopicName(topic, view.groupId)))
+  return {
+    topics: topics.filter((topic) => !retryTopics.has(topic)),
+    partitionCount,
+    positions,
+    read(measured) {
+      // A position beyond the end of its log has an unknown lag.
+      const lags = positions.map(({ offset }, i) =>
+        offset <= (measured[i]?.highWatermark ?? -1) ? measured[i]! : null,
+      )
+      // The history watches these sums to tell whether a retry topic is in use: it is while it has a lag, or if its sum has changed.
+      const retryEnds = new Map<TopicName, number | null>()
+      for (const [i, { topic }] of positions.entries()) {
+        if (!retryTopics.has(topic)) continue
+        const [lag, end] = [lags[i], retryEnds.get(topic)]
+        retryEnds.set(topic, lag?.lag === 0 && end !== null ? (end ?? 0) + lag.highWatermark : null)
+      }
+      for (const topic of busyTopics) if (retryTopics.has(topic)) retryEnds.set(topic, null)
+      return { ...sum(lags), retryEnds }
+    },
+  }
+}
+
+/** Adds up the partitions as `groups.describe` does. */
+function probeConsumerGroup(view: GroupView, partitionsCount: (topicId: TopicId) => number): Probe {
+  const isUnsubscribed = unsubscribedTopicMatcher(view)
+  const subscribed = groupOffsets(view, partitionsCount).filter(({ topic }) => !isUnsubscribed(topic))
+  const positions = subscribed.filter((one) => isIncludedInLag(view.kind, one))
+  return {
+    topics: [...new Set(subscribed.map(({ topic }) => topic))],
+    partitionCount: subscribed.length,
+    positions,
+    busyTopics: [],
+    sum(lags) {
+      if (positions.length === 0 && subscribed.length > 0) return UNKNOWN
+      return {
+        ...UNKNOWN,
+        lag: sumOfLags(lags.map((one) => one?.lag ?? null)),
+        // The oldest record may be in the partition whose age is unknown.
+        lagMs: lags.some((one) => (one?.lagMs ?? null) === null)
+          ? null
+          : largestLag(lags.map((one) => one!.lagMs)),
+      }
+    },
+  }
+}
+
+/**
+ * A queue's lag is the unfinished records in its stored state, plus the undelivered ones after the end of that state. The records that
+ * workers hold are stored as available, so they count as unfinished too.
+ */
+function probeQueue({ topics }: ShareGroupView): Probe {
+  const positions: Position[] = []
+  const busyTopics: TopicName[] = []
+  const stored = { unfinished: 0, backoff: 0, finished: 0, startedCount: 0 }
+  let partitionCount = 0
+  let hasUnknownStart = false
+  for (const { topic, topicId, partitions } of topics)
+    for (const { partition, summary, storedInEpoch, start } of partitions) {
+      partitionCount++
+      if (summary === null) {
+        // A partition that starts at the end has no jobs yet. Other starts become an offset only at the first fetch.
+        if (start.type === 'beginning') positions.push({ topic, topicId, partition, offset: 0 })
+        else if (start.type !== 'end') hasUnknownStart = true
+        continue
+      }
+      positions.push({ topic, topicId, partition, offset: summary.endOffset, leaderEpoch: storedInEpoch })
+      if (unfinishedCount(summary) > 0) busyTopics.push(topic)
+      stored.startedCount++
+      stored.unfinished += unfinishedCount(summary)
+      stored.backoff += summary.backoffCount
+      stored.finished += summary.endOffset - unfinishedCount(summary)
+    }
+  // The history derives rates from the growth of `added` and `finished` between two readings. Those sums also jump when a partition is
+  // added or gets its start offset, and when a topic is replaced. `basis` changes in each of these cases, and readings with different bases
+  // are not compared.
+  const basis = [partitionCount, stored.startedCount, ...topics.map(({ topicId }) => topicId)].join(' ')
+  return {
+    topics: topics.map(({ topic }) => topic),
+    partitionCount,
+    positions,
+    busyTopics,
+    sum(lags) {
+      const undelivered = sumOfLags(lags.map((one) => one?.lag ?? null))
+      if (undelivered === null || hasUnknownStart) return UNKNOWN
+      const added = lags.reduce((sum, one) => sum + one!.highWatermark, 0)
+      const offsets = { basis, added, finished: stored.finished }
+      return { lag: stored.unfinished + undelivered, lagMs: null, backoff: stored.backoff, offsets }
+    },
   }
 }

@@ -1,9 +1,3 @@
-// After an unclean election, new records take the offsets of lost ones, so a committed offset may skip records. A consumer that commits
-// leader epochs detects that itself (KIP-320). This file does it for offsets that are committed without an epoch (ADR 97).
-//
-// The coordinator stamps such an offset with the partition's current epoch. After each election, it compares the offset with the new
-// leader's log: in a background sweep, and at the latest before the offset is fetched or overwritten. If the logs have diverged, it rewinds
-// the offset, and removes the members that read the topic, so that they rejoin and fetch it again.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
@@ -23,9 +17,8 @@ import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, TopicPartition } from '../../model/ids.ts'
 import type { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
-import type { CommitEpochs } from './commit-epochs.ts'
 import type { GroupShard } from './group-shard.ts'
-import type { LogEndLookup } from './log-end-lookup.ts'
+import type { CommitEpochs, LogEndLookup } from './log-end-lookup.ts'
 
 const RETRY_MS = 500
 /** An offset beyond the log end gets its epoch once the log has reached it, which is checked at this interval. */
@@ -33,12 +26,6 @@ const BEYOND_END_RETRY_MS = 30_000
 const GROUPS_IN_FLIGHT_MAX = 64
 /** A commit waits this long for a new leader to take its role, before the client has to retry. */
 const COMMIT_RETRY_DELAYS_MS = [50, 150, 400] as const
-
-interface OffsetValidatorOptions extends Pick<FeatureContext, 'environment' | 'registry' | 'tasks'> {
-  readonly shards: CoordinatorShards<GroupShard>
-  readonly lookup: LogEndLookup
-  readonly epochs: CommitEpochs
-}
 
 interface Target extends TopicPartition {
   /** Whether the consumer neither sends nor validates epochs, and so cannot use one that its predecessor committed. */
@@ -52,7 +39,10 @@ interface StoredOffset extends NamedPartition, TopicPartition {
 }
 
 export class OffsetValidator {
-  readonly #options: OffsetValidatorOptions
+  readonly #context: FeatureContext
+  readonly #shards: CoordinatorShards<GroupShard>
+  readonly #lookup: LogEndLookup
+  readonly #epochs: CommitEpochs
   readonly #sweep: TaskLoop
   readonly #sweepTimer: WakeTimer
   /** The latest leader epoch in which each offset was found to be valid. It is not stored, so a new coordinator checks again. */
@@ -64,19 +54,27 @@ export class OffsetValidator {
   readonly #unfetched = new WeakMap<CommittedOffset, { readonly hadMembers: boolean }>()
   #sweptTopics: ClusterImage['topics'] | null = null
 
-  constructor(options: OffsetValidatorOptions) {
-    this.#options = options
-    this.#sweep = options.tasks.whenWoken(
+  constructor(
+    context: FeatureContext,
+    shards: CoordinatorShards<GroupShard>,
+    lookup: LogEndLookup,
+    epochs: CommitEpochs,
+  ) {
+    this.#context = context
+    this.#shards = shards
+    this.#lookup = lookup
+    this.#epochs = epochs
+    this.#sweep = context.tasks.whenWoken(
       { name: 'offset-validation', onError: { retry: VltavaError, backoff: RETRY_MS } },
       () => this.#validateAll(),
     )
-    this.#sweepTimer = options.tasks.own(new WakeTimer(options.environment.clock, () => this.#sweep.wake()))
+    this.#sweepTimer = context.tasks.own(new WakeTimer(context.environment.clock, () => this.#sweep.wake()))
   }
 
   onMetadataImageApplied(): void {
-    const { shards, registry } = this.#options
+    const { registry } = this.#context
     const before = this.#sweptTopics
-    this.#sweptTopics = shards.size === 0 ? null : registry.appliedImage.topics
+    this.#sweptTopics = this.#shards.size === 0 ? null : registry.appliedImage.topics
     if (this.#sweptTopics !== null && hasNewLeaderEpoch(before, this.#sweptTopics)) this.#sweep.wake()
   }
 
@@ -85,7 +83,7 @@ export class OffsetValidator {
    * its consumer has to rejoin.
    */
   async beforeFetch(groupId: string, requested: PartitionSet | null, ignoresEpochs: boolean): Promise<void> {
-    const group = this.#options.shards.forKey(groupId).find(groupId)
+    const group = this.#shards.forKey(groupId).find(groupId)
     if (group === undefined) return
     const targets =
       requested?.flatMap(({ topicId, partitions }) =>
@@ -116,7 +114,7 @@ export class OffsetValidator {
     request: OffsetCommitRequest,
     isTransactional: boolean,
   ): Promise<OffsetCommitRequest> {
-    const found = await this.#options.epochs.find(request.positions)
+    const found = await this.#epochs.find(request.positions)
     // A plain commit that names no member is a reset. It does not continue from the old offset, so that one needs no validation.
     const isReset = request.member === null && !isTransactional
     const targets = request.positions.map((entry, i) => ({
@@ -139,7 +137,7 @@ export class OffsetValidator {
   }
 
   #sweepSoon(): void {
-    const { tasks, environment } = this.#options
+    const { tasks, environment } = this.#context
     if (!tasks.isStopped) this.#sweepTimer.arm(environment.clock.monotonicMs() + RETRY_MS)
   }
 
@@ -148,7 +146,7 @@ export class OffsetValidator {
     await this.#validate(groupId, left())
     for (const delayMs of COMMIT_RETRY_DELAYS_MS) {
       if (left().length === 0) return
-      await this.#options.tasks.sleep(delayMs)
+      await this.#context.tasks.sleep(delayMs)
       await this.#validate(groupId, left())
     }
     if (left().length > 0) throw noLeaderError(groupId)
@@ -156,7 +154,8 @@ export class OffsetValidator {
 
   /** One sweep over all groups. Resolves to the delay before the next sweep, or NEVER. */
   async #validateAll(): Promise<number> {
-    const { shards, tasks } = this.#options
+    const { tasks } = this.#context
+    const shards = this.#shards
     let delayMs = shards.size > 0 && shards.hasUnavailablePartition ? RETRY_MS : NEVER
     const groups = [...shards.active()].flatMap((shard) => [...shard.groups])
     await forEachConcurrently(groups, GROUPS_IN_FLIGHT_MAX, async (group) => {
@@ -181,11 +180,10 @@ export class OffsetValidator {
    * validates those itself. Resolves to the delay before another attempt, or NEVER.
    */
   async #stampQueue({ groupId, share }: Group): Promise<number> {
-    const { epochs, shards } = this.#options
     const resets = share?.states.resetsWithoutEpoch() ?? []
     if (resets.length === 0) return NEVER
-    const found = await epochs.find(resets)
-    await shards.forKey(groupId).applyIfWritable(groupId, (group, ctx) => {
+    const found = await this.#epochs.find(resets)
+    await this.#shards.forKey(groupId).applyIfWritable(groupId, (group, ctx) => {
       for (const [i, { leaderEpoch, isConfirmed }] of found.entries())
         if (isConfirmed && leaderEpoch >= 0) group.share?.states.stampReset(resets[i]!, leaderEpoch, ctx)
     })
@@ -193,16 +191,16 @@ export class OffsetValidator {
   }
 
   #stored(groupId: string, { topicId, partition }: TopicPartition): StoredOffset | undefined {
-    const { shards, registry } = this.#options
+    const { registry } = this.#context
     const topic = registry.appliedImage.topics.get(topicId)?.name ?? ''
-    const committed = shards.forKey(groupId).find(groupId)?.offsets.get(topic, partition)
+    const committed = this.#shards.forKey(groupId).find(groupId)?.offsets.get(topic, partition)
     return committed?.topicId === topicId ? { topic, topicId, partition, committed } : undefined
   }
 
   /** The offsets that are due for validation. It leaves out partitions without a leader, because they get no new records. */
   #unvalidated(groupId: string, targets: readonly Target[]): StoredOffset[] {
-    const { shards, registry } = this.#options
-    const hasClassicMembers = (shards.forKey(groupId).find(groupId)?.classic?.size ?? 0) > 0
+    const { registry } = this.#context
+    const hasClassicMembers = (this.#shards.forKey(groupId).find(groupId)?.classic?.size ?? 0) > 0
     const found = new Map<CommittedOffset, StoredOffset>()
     for (const target of targets) {
       const stored = this.#stored(groupId, target)
@@ -226,12 +224,12 @@ export class OffsetValidator {
    * protocols always validate epochs themselves.
    */
   #mayHaveReadLostRecords(groupId: string, stored: StoredOffset): boolean {
-    const { shards, registry } = this.#options
+    const { registry } = this.#context
     const { committed } = stored
     const validInEpoch = this.#validInEpoch.get(committed) ?? epochOf(committed)
     const lossEpoch = partitionOf(registry.appliedImage, stored)?.acceptedLoss?.leaderEpoch ?? -1
     if (committed.leaderEpoch >= 0 || validInEpoch < 0 || lossEpoch <= validInEpoch) return false
-    return (shards.forKey(groupId).find(groupId)?.classic?.size ?? 0) > 0
+    return (this.#shards.forKey(groupId).find(groupId)?.classic?.size ?? 0) > 0
   }
 
   /** The due offsets that have an epoch to compare. Those without one are left to the sweep, so that a read needs no write. */
@@ -247,7 +245,7 @@ export class OffsetValidator {
   ): Promise<number> {
     const delaysMs = await Promise.all(
       offsets.map(async (stored) => {
-        const report = await this.#options.lookup.report(stored, epochOf(stored.committed))
+        const report = await this.#lookup.report(stored, epochOf(stored.committed))
         const isUnchanged = this.#stored(groupId, stored)?.committed === stored.committed
         if (report === undefined || !isUnchanged) return RETRY_MS
         return await this.#apply(groupId, stored, { report, isSweep })
@@ -262,10 +260,10 @@ export class OffsetValidator {
    * records, or all replicas are in sync.
    */
   #awaitsLongerLog(groupId: string, stored: StoredOffset): boolean {
-    const { shards, registry } = this.#options
+    const { registry } = this.#context
     const image = partitionOf(registry.appliedImage, stored)!
     return (
-      shards.forKey(groupId).find(groupId)?.activeMembership.size === 0 &&
+      this.#shards.forKey(groupId).find(groupId)?.activeMembership.size === 0 &&
       (image.acceptedLoss?.leaderEpoch ?? -1) <= epochOf(stored.committed) &&
       image.isr.length < image.replicas.length - image.observers.length
     )
@@ -282,13 +280,13 @@ export class OffsetValidator {
     stored: StoredOffset,
     { report, isSweep }: { readonly report: EpochReport; readonly isSweep: boolean },
   ): Promise<number> {
-    const { shards, registry } = this.#options
+    const { registry } = this.#context
     const { topic, partition, committed } = stored
     const { leaderEpoch } = report
     // If the epochs differ, the report or the metadata is stale. Only the metadata says whether the election was clean.
     if (leaderEpoch !== partitionOf(registry.appliedImage, stored)?.leaderEpoch) return RETRY_MS
     const verdict = judgeOffset(committed, report)
-    const shard = shards.forKey(groupId)
+    const shard = this.#shards.forKey(groupId)
     switch (verdict.kind) {
       case 'unknown':
         return RETRY_MS
@@ -321,9 +319,9 @@ export class OffsetValidator {
    * Removes the members before it writes the offset. Then no member can overwrite the rewind, whatever part of this survives a failover.
    */
   #rewind(groupId: string, stored: StoredOffset, rewound: CommittedOffset): Promise<void> {
-    const { shards, environment } = this.#options
+    const { environment } = this.#context
     const { topic, partition, committed } = stored
-    return shards.forKey(groupId).changeMembers(groupId, (group, ctx) => {
+    return this.#shards.forKey(groupId).changeMembers(groupId, (group, ctx) => {
       const readers = group.activeMembership.memberViews(ctx.catalog).filter((one) => mayRead(one, topic))
       const memberIds = readers.map(({ memberId }) => memberId)
       evictMembers(group, memberIds, ctx, 'the log has lost records that it may have read')

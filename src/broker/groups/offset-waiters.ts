@@ -3,14 +3,14 @@
 // replicated yet. The response is a separate read, which waits for replication.
 
 import { deferred } from '../../base/async/deferred.ts'
-import type { Clock, Timer } from '../../base/clock.ts'
+import type { Timer } from '../../base/clock.ts'
 import { groupBy } from '../../base/group-by.ts'
-import type { TopicCatalog } from '../../core/groups/context.ts'
 import type { Group } from '../../core/groups/group.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import type { AwaitedOffsets, awaitOffsets } from '../../formats/protocol/groups/await-offsets.ts'
 import type { PartitionKey } from '../../model/ids.ts'
-import type { MemberConnection } from './member-connection-tracker.ts'
+import type { GroupsContext } from './group-context.ts'
+import type { MemberConnection, MemberConnectionTracker } from './member-connection-tracker.ts'
 
 /** The offsets that all waiting requests of a broker may hold, about 10 MB. Further requests do not wait. */
 export const AWAITED_OFFSETS_MAX = 50_000
@@ -19,15 +19,6 @@ const REQUEST_COST_IN_OFFSETS = 10
 
 export type OffsetWait = RequestOf<typeof awaitOffsets>
 export type WaitingConnection = Pick<MemberConnection, 'onClose'>
-
-export interface OffsetWaitersOptions {
-  readonly clock: Clock
-  /** Shared by the shards of a broker. */
-  readonly budget: { freeOffsets: number }
-  readonly catalog: () => TopicCatalog
-  readonly find: (groupId: string) => Group | undefined
-  readonly notify: (groupId: string, memberId: string, offsets: AwaitedOffsets) => void
-}
 
 interface Waiter {
   readonly request: OffsetWait
@@ -43,35 +34,43 @@ interface AwaitedGroup {
 }
 
 export class OffsetWaiters {
-  readonly #options: OffsetWaitersOptions
-  readonly #groups = new Map<string, AwaitedGroup>()
+  readonly #context: GroupsContext
+  readonly #groups: ReadonlyMap<string, Group>
+  readonly #connections: MemberConnectionTracker
+  readonly #awaited = new Map<string, AwaitedGroup>()
 
-  constructor(options: OffsetWaitersOptions) {
-    this.#options = options
+  constructor(
+    context: GroupsContext,
+    groups: ReadonlyMap<string, Group>,
+    connections: MemberConnectionTracker,
+  ) {
+    this.#context = context
+    this.#groups = groups
+    this.#connections = connections
   }
 
   /** Resolves when the request should get its response, for whatever reason. Never rejects. */
   async wait(request: OffsetWait, connection: WaitingConnection): Promise<void> {
-    const { clock, budget } = this.#options
+    const { environment, waitBudget: budget } = this.#context
     const { groupId, topicId, offsets, maxWaitMs } = request
     // A connection has one wait for each group and topic, so a new request ends the previous one.
-    for (const earlier of this.#groups.get(groupId)?.waiters ?? [])
+    for (const earlier of this.#awaited.get(groupId)?.waiters ?? [])
       if (earlier.connection === connection && earlier.request.topicId === topicId) earlier.end()
     const cost = REQUEST_COST_IN_OFFSETS + offsets.length
     if (maxWaitMs === 0 || cost > budget.freeOffsets || this.#isOver(request)) return
 
-    const awaited: AwaitedGroup = this.#groups.get(groupId) ?? {
+    const awaited: AwaitedGroup = this.#awaited.get(groupId) ?? {
       waiters: new Set(),
       notified: new Map(),
       checkTimer: null,
     }
     const ended = deferred<void>()
     const waiter: Waiter = { request, connection, end: () => ended.resolve() }
-    const timer = clock.setTimer(maxWaitMs, waiter.end)
+    const timer = environment.clock.setTimer(maxWaitMs, waiter.end)
     const unsubscribe = connection.onClose(waiter.end)
     budget.freeOffsets -= cost
     awaited.waiters.add(waiter)
-    this.#groups.set(groupId, awaited)
+    this.#awaited.set(groupId, awaited)
     this.onGroupChanged(groupId)
     await ended.promise
 
@@ -81,14 +80,14 @@ export class OffsetWaiters {
     awaited.waiters.delete(waiter)
     if (awaited.waiters.size > 0) return
     awaited.checkTimer?.cancel()
-    this.#groups.delete(groupId)
+    this.#awaited.delete(groupId)
   }
 
   /** The changes of one turn of the event loop share a check. */
   onGroupChanged(groupId: string): void {
-    const awaited = this.#groups.get(groupId)
+    const awaited = this.#awaited.get(groupId)
     if (awaited === undefined) return
-    awaited.checkTimer ??= this.#options.clock.afterPendingIo(() => {
+    awaited.checkTimer ??= this.#context.environment.clock.afterPendingIo(() => {
       awaited.checkTimer = null
       this.#check(groupId, awaited)
     })
@@ -96,17 +95,17 @@ export class OffsetWaiters {
 
   /** A member forgets the awaited offsets with each heartbeat, so it is notified again. */
   onHeartbeat(groupId: string, memberId: string): void {
-    this.#groups.get(groupId)?.notified.delete(memberId)
+    this.#awaited.get(groupId)?.notified.delete(memberId)
   }
 
   stop(): void {
-    for (const { waiters } of this.#groups.values()) for (const { end } of waiters) end()
+    for (const { waiters } of this.#awaited.values()) for (const { end } of waiters) end()
   }
 
   /** A wait ends once any of its offsets is committed, or if the topic is gone or the group is a queue (`share`). */
   #isOver({ groupId, topicId, offsets }: OffsetWait): boolean {
-    const topic = this.#options.catalog().byId(topicId)
-    const group = this.#options.find(groupId)
+    const topic = this.#context.catalog().byId(topicId)
+    const group = this.#groups.get(groupId)
     if (topic === null || group?.share) return true
     return offsets.some(({ partition, offset }) => {
       const committed = group?.offsets.get(topic.name, partition)
@@ -116,7 +115,7 @@ export class OffsetWaiters {
 
   /** Ends the waits that are over, and tells each member the lowest offset that is still awaited in each of its partitions. */
   #check(groupId: string, awaited: AwaitedGroup): void {
-    const { catalog, find, notify } = this.#options
+    const { catalog } = this.#context
     const lowest = new Map<PartitionKey, AwaitedOffsets[number]>()
     for (const { request, end } of awaited.waiters) {
       if (this.#isOver(request)) {
@@ -130,7 +129,7 @@ export class OffsetWaiters {
           lowest.set(key, { topic, partition, offset })
       }
     }
-    const members = find(groupId)?.members
+    const members = this.#groups.get(groupId)?.members
     const notifiedBefore = awaited.notified
     awaited.notified = new Map()
     // During a rebalance only the next owner needs to know, because the previous one commits when it gives the partition up.
@@ -139,7 +138,7 @@ export class OffsetWaiters {
       const offsets = entries.map(([, entry]) => entry)
       const json = JSON.stringify(offsets)
       awaited.notified.set(memberId, json)
-      if (json !== notifiedBefore.get(memberId)) notify(groupId, memberId, offsets)
+      if (json !== notifiedBefore.get(memberId)) this.#connections.notifyAwaited(groupId, memberId, offsets)
     }
   }
 }

@@ -11,8 +11,8 @@ import { describeSharePartitions } from '../../formats/protocol/queues/share-pee
 import { type NodeId, type Offset, partitionKey, type TopicId } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { ShareBlockage } from '../../model/queues/share-state.ts'
-import type { Lag, LagMeter } from '../requests/lag-meter.ts'
-import type { LeaderQueryOptions } from './log-end-lookup.ts'
+import type { Lag } from '../requests/lag-meter.ts'
+import type { GroupsContext } from './group-context.ts'
 
 /** With the lag meter's own timeout, this stays well below Prometheus's default scrape timeout of 10 s. */
 const STATUS_TIMEOUT_MS = 1_000
@@ -20,10 +20,6 @@ const STATUS_TIMEOUT_MS = 1_000
 const REQUESTS_PER_LEADER_MAX = 8
 /** A shorter blockage is an ordinary wait for a read, a write or a transaction. */
 const BLOCKED_AFTER_MS = 4_000
-
-export interface ShareProgressOptions extends LeaderQueryOptions {
-  readonly lagMeter: Pick<LagMeter, 'measure'>
-}
 
 export interface SharePartitionProgress extends SharePartitionView {
   /** From the leader, or as last stored; null before the partition's first fetch. */
@@ -43,14 +39,14 @@ type Group = ShareGroupView<Progress>
 
 export async function measureShareGroups(
   views: readonly ShareGroupView[],
-  options: ShareProgressOptions,
+  context: GroupsContext,
 ): Promise<ShareGroupView<SharePartitionProgress>[]> {
   const groups = views.map((view) => ({
     ...view,
     topics: view.topics.map((topic) => ({ ...topic, partitions: topic.partitions.map(storedProgress) })),
   }))
-  const unfetched = await addLiveStatus(groups, options)
-  await addUndeliveredCounts(groups, options)
+  const unfetched = await addLiveStatus(groups, context)
+  await addUndeliveredCounts(groups, context)
   for (const group of groups) settleBlockages(group, unfetched)
   return groups
 }
@@ -92,10 +88,10 @@ function partitionsOf({ topics }: Group): { readonly topicId: TopicId; readonly 
  */
 async function addLiveStatus(
   groups: readonly Group[],
-  options: ShareProgressOptions,
+  context: GroupsContext,
 ): Promise<ReadonlyMap<Progress, NodeId>> {
   const unfetched = new Map<Progress, NodeId>()
-  const { environment, registry, peers } = options
+  const { environment, registry, peers } = context
   const image = registry.appliedImage
   const groupsByLeader = new Map<NodeId, Set<Group>>()
   for (const group of groups)
@@ -141,10 +137,7 @@ async function addLiveStatus(
   return unfetched
 }
 
-async function addUndeliveredCounts(
-  groups: readonly Group[],
-  { lagMeter }: ShareProgressOptions,
-): Promise<void> {
+async function addUndeliveredCounts(groups: readonly Group[], { lagMeter }: GroupsContext): Promise<void> {
   const measured = groups.flatMap(partitionsOf).flatMap(({ topicId, progress }) => {
     const offset = firstUndeliveredOffset(progress)
     // With the stored leader epoch, the lag meter detects whether the log has lost records since. That is needless if the leader has loaded

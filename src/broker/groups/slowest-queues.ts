@@ -7,6 +7,7 @@ import { groupBy } from '../../base/group-by.ts'
 import type { Group } from '../../core/groups/group.ts'
 import { progressIn, type QueueProgress, slowerQueue, withWorkers } from '../../core/queues/queue-progress.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
+import type { findQueues } from '../../formats/protocol/queues/find-queues.ts'
 import type { findSlowestQueues } from '../../formats/protocol/queues/queue-retention-apis.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
@@ -52,7 +53,7 @@ export async function readSlowestQueues(
   return request.logs.map((log) => slowest.get(log) ?? null)
 }
 
-export function requireShards(coordinator: GroupCoordinator, shards: Request['shards']): GroupShard[] {
+function requireShards(coordinator: GroupCoordinator, shards: Request['shards']): GroupShard[] {
   return shards.map(({ partition, leaderEpoch }) => {
     const shard = coordinator.requireShard(partition)
     if (shard.role.leaderEpoch >= leaderEpoch) return shard
@@ -73,4 +74,20 @@ function isFormerQueueOf({ groupId, offsets, retryProgress }: Group, log: Reques
     groupId,
     offsets.all().map(({ topic }) => topic),
   )
+}
+
+/** Serves `find-queues` at a coordinator: lists its queues that read a topic. */
+export async function readTopicQueues(
+  coordinator: GroupCoordinator,
+  { shards, topic }: RequestOf<typeof findQueues>,
+): Promise<string[]> {
+  const groupIds: string[] = []
+  await Promise.all(
+    requireShards(coordinator, shards).map((shard) =>
+      shard.list(({ groupId, share }) => {
+        if (share?.topicNames.includes(topic)) groupIds.push(groupId)
+      }),
+    ),
+  )
+  return groupIds
 }

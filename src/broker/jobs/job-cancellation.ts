@@ -1,8 +1,3 @@
-// Cancels jobs of a queue. A job that is in the log is cancelled by its offset, in the share partition at its leader. A delayed job is
-// still a timer, so the timer is cancelled instead.
-//
-// A share partition's *host* runs it at the leader: `core` has the states of the jobs, and `stateWriter` stores them at the coordinator.
-// The job that a worker holds is `acquired`, and one that waits for a retry is in `backoff`.
 import { equalBytes } from '../../base/bytes.ts'
 import type { RecordState } from '../../core/queues/record-ranges.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
@@ -63,10 +58,12 @@ export async function cancelTimer(
   context: JobsContext,
   { topicId, key, id, sendId }: RequestOf<typeof cancelDelayedJob>,
 ): Promise<boolean> {
-  const [timer] = await requestJobTimers(context, [{ key, id, cancel: sendId }], {
+  const [timer] = await requestJobTimers(
+    context,
+    [{ key, id, cancel: sendId }],
     topicId,
-    timeoutMs: TIMER_REQUEST_TIMEOUT_MS,
-  })
+    TIMER_REQUEST_TIMEOUT_MS,
+  )
   if (timer instanceof VltavaError) throw timer
   return timer?.state === 'cancelled' && equalBytes(timer.sendId, sendId)
 }

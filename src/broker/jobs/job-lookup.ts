@@ -88,10 +88,7 @@ async function findById(
     throw indexRequiredError(context, role, 'Finding a job by its id')
   requireKeyPartition(context, role, key ?? id)
   // Look up the timer before the index: a timer ends only once its record is committed, so the job cannot be missed in both.
-  const [timer = null] = await requestJobTimers(context, [{ key, id }], {
-    topicId,
-    timeoutMs: TIMER_REQUEST_TIMEOUT_MS,
-  })
+  const [timer = null] = await requestJobTimers(context, [{ key, id }], topicId, TIMER_REQUEST_TIMEOUT_MS)
   if (timer instanceof VltavaError) throw timer
   await keys.leadership.confirm(role)
   const deadlineMs = environment.clock.monotonicMs() + INDEX_WAIT_MAX_MS

@@ -8,26 +8,20 @@ import {
   findJobCopies,
   findJobs,
 } from '../../formats/protocol/queues/queue-jobs.ts'
-import { updateJobTimers } from '../../formats/protocol/timers/job-timers.ts'
-import { cancelPendingTimer } from '../../formats/protocol/timers/timers.ts'
-import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import { perRequest, policy, throwIfDenied } from '../../security/acl/native-policy.ts'
 import type { BrokerFeature, FeatureContext } from '../feature/broker-feature.ts'
-import type { LeaderRole } from '../partition/leader-role.ts'
 import { mayRead } from '../queues/native-shares.ts'
-import type { TimerCoordinator } from '../timers/timer-coordinator.ts'
 import { cancelOffsets, cancelTimer } from './job-cancellation.ts'
 import { JobCopies } from './job-copies.ts'
 import { type JobLookupContext, lookUpJobs } from './job-lookup.ts'
 
 export function jobsFeature(
   broker: FeatureContext,
-  parts: Omit<JobLookupContext, keyof FeatureContext> & { readonly timers: TimerCoordinator },
+  parts: Omit<JobLookupContext, keyof FeatureContext>,
 ): BrokerFeature {
   const context = { ...broker, ...parts }
   const copies = new JobCopies(broker, parts.inspector)
-  const confirmLeadership = (role: LeaderRole): Promise<void> => parts.keys.leadership.confirm(role)
   return {
     addHandlers(router) {
       router.handle(
@@ -63,21 +57,6 @@ export function jobsFeature(
         perRequest(ACTIONS.produce, ({ topicId }) => ({ topicId })),
         async ({ body }) => ({
           body: { isCancelled: await cancelTimer(context, body) },
-        }),
-      )
-      router.handle(updateJobTimers, async ({ body, payload }) => ({
-        body: await parts.timers.updateJobTimers({ ...body, payload, confirmLeadership }),
-      }))
-      // The feature of timers cannot serve this, because it is built before the check of leadership.
-      router.handle(
-        cancelPendingTimer,
-        policy(ACTIONS.produce, ({ body: { topic }, check, permissions, serve }) => {
-          // The outcome reveals whether the timer exists, as a listing does.
-          throwIfDenied(check(topic) ?? check(TIMERS_TOPIC) ?? ACTIONS.readTopic.check(permissions, topic))
-          return serve()
-        }),
-        async ({ body }) => ({
-          body: await parts.timers.cancel({ ...body, confirmLeadership }),
         }),
       )
     },

@@ -4,11 +4,11 @@
 import type { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
+import type { LeadershipConfirmer } from '../feature/leadership-confirmer.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { ShareManager } from '../queues/share-manager.ts'
 import type { JobTimer } from '../timers/job-timer-client.ts'
 import type { TimerCoordinator } from '../timers/timer-coordinator.ts'
-import type { LeadershipConfirmer } from './leadership-confirmer.ts'
 
 export interface JobIdServices extends FeatureContext {
   /** Makes the queues store which jobs they have finished, before the leader asks for their progress. */

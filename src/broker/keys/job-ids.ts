@@ -100,13 +100,9 @@ export class JobIds {
     const results = await requestJobTimers(
       this.#services,
       items.map(({ request, id }) => ({ key: request.key, id })),
-      {
-        topicId: this.#role.topicId,
-        timeoutMs: hasOnlyPlainIds
-          ? Math.min(PLAIN_ID_LOOKUP_MS, Math.ceil(this.#remainingMs / 2))
-          : this.#remainingMs,
-        emptyPartitions: shared.empty.partitions,
-      },
+      this.#role.topicId,
+      hasOnlyPlainIds ? Math.min(PLAIN_ID_LOOKUP_MS, Math.ceil(this.#remainingMs / 2)) : this.#remainingMs,
+      shared.empty.partitions,
     )
     for (const [i, result] of results.entries()) {
       if (result === null) continue
@@ -236,10 +232,7 @@ export class JobIds {
     try {
       // A deposed leader may lack the id's latest record, and would store a timer that is obsolete from the start.
       await Promise.all([timers.prepare(), leadership.confirm(this.#role, this.#remainingMs)])
-      return await requestJobTimers(this.#services, requests, {
-        topicId: this.#role.topicId,
-        timeoutMs: this.#remainingMs,
-      })
+      return await requestJobTimers(this.#services, requests, this.#role.topicId, this.#remainingMs)
     } catch (thrown) {
       return requests.map(() => toVltavaError(thrown))
     }

@@ -11,11 +11,11 @@ import { hasKeyIndex, KEYS_PER_REQUEST_MAX } from '../../model/keys.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'
+import type { LeadershipConfirmer } from '../feature/leadership-confirmer.ts'
 import type { ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { JobIdServices } from './job-id-services.ts'
 import type { KeyLookup } from './key-lookup.ts'
-import type { LeadershipConfirmer } from './leadership-confirmer.ts'
 
 /** How long a request waits for an index that is behind. Its other partitions wait too, so the client retries after that. */
 export const INDEX_WAIT_MAX_MS = 250

@@ -11,7 +11,6 @@ import { concatBytes } from '../../base/bytes.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import type { WireError } from '../../formats/protocol/error-schema.ts'
 import { confirmLeader } from '../../formats/protocol/keys/confirm-leader.ts'
-import { eraseTimers } from '../../formats/protocol/keys/erase-timers.ts'
 import { eraseKeys, findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
 import { append, getKeys } from '../../formats/protocol/keys/key-apis.ts'
 import type { KeyIndexes } from '../../io/storage/keys/key-indexes.ts'
@@ -43,7 +42,6 @@ import { withoutHiddenQueues } from './job-ids.ts'
 import { KeyChecker } from './key-checker.ts'
 import { KeyLookup } from './key-lookup.ts'
 import type { KeyServices } from './key-requests.ts'
-import { LeadershipConfirmer } from './leadership-confirmer.ts'
 import { TimerErasure } from './timer-erasure.ts'
 
 /** An index is reported as behind from this lag on, because it then takes noticeable time to catch up. */
@@ -53,7 +51,7 @@ export type KeysFeature = BrokerFeature & Pick<KeyServices, 'indexes' | 'lookup'
 
 export function keysFeature(
   context: FeatureContext,
-  parts: Pick<KeyServices, 'counters' | 'budget' | 'indexes'> &
+  parts: Pick<KeyServices, 'counters' | 'budget' | 'indexes' | 'leadership'> &
     Pick<KeyServices['jobs'], 'shares'> & {
       readonly timers: TimerCoordinator
       readonly erasedJobs: Pick<ErasedJobs, 'afterErase'>
@@ -62,9 +60,8 @@ export function keysFeature(
     },
 ): KeysFeature {
   const { environment, registry } = context
-  const { indexes } = parts
+  const { indexes, leadership } = parts
   const lookup = new KeyLookup(environment)
-  const leadership = new LeadershipConfirmer(context)
   const requestDiskReserve: KeyServices['requestDiskReserve'] = ({ topicId, partition }) =>
     announceJobOutcomes(context, { topicId, partition })
   const jobs = { ...context, ...parts, leadership, partitions: new WeakMap() }
@@ -91,12 +88,6 @@ export function keysFeature(
         const copied = await whenReadersHaveMarkers(context, body, journaled, deadlineMs)
         return { body: await whenPointsHaveMarkers(context, copied, deadlineMs) }
       })
-      router.handle(eraseTimers, async ({ body }) => ({
-        body: await parts.timers.eraseTimers({
-          ...body,
-          confirmLeadership: (role) => leadership.confirm(role),
-        }),
-      }))
       router.handle(
         findErasures,
         perRequest(ACTIONS.describeTopic, ({ topicId }) => ({ topicId })),

@@ -17,13 +17,13 @@ import { checkPoint, type PointCheck } from '../../core/replication/log-position
 import { takeStandbyCut } from '../../formats/protocol/standby-cut.ts'
 import { isOperatorFixable } from '../../io/storage/files/file-system.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { MetadataOffset, PartitionKey } from '../../model/ids.ts'
+import type { PartitionKey } from '../../model/ids.ts'
 import { newBackupToken } from '../../model/object-storage/backup-state.ts'
 import type { PartitionPoint, StandbyCut } from '../../model/standby/standby-point.ts'
 import { STANDBY_OBSTACLE_MAX_CHARACTERS, type StandbyReport } from '../../model/standby/standby-status.ts'
 import { NO_RESPONSE_ERRORS } from '../cluster/peer-prober.ts'
-import type { NextPoint, PointGuard } from '../common/point-guard.ts'
-import { PEER_TIMEOUT } from '../cut/partition-cut.ts'
+import type { NextPoint } from '../common/point-guard.ts'
+import { PEER_TIMEOUT } from '../cut/cut-feature.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { Partition } from '../partition/partition.ts'
 
@@ -40,16 +40,8 @@ const IN_CONFLICT: PointCheck = {
   reason: 'has committed records on the standby that its leader lacks. See `vltava cluster health`',
 }
 
-export interface PointKeeperOptions extends FeatureContext {
-  readonly pointGuard: PointGuard
-  /** The end of the metadata that this node's controller has on its disk; null if the node has no controller. */
-  readonly storedMetadataOffset: () => MetadataOffset | null
-  /** Called when the standby gets its first point, or loses it. */
-  readonly onChange: () => void
-}
-
 export class PointKeeper {
-  readonly #options: PointKeeperOptions
+  readonly #context: FeatureContext
   readonly #loop: TaskLoop
   /** The time of the point, by the monotonic clock. Only a point from before a restart depends on the wall clock. */
   #pointAtMs: number
@@ -62,23 +54,23 @@ export class PointKeeper {
   /** Selects the broker that is asked for cuts. A broker can run, and yet take no connections. */
   #unansweredCount = 0
 
-  constructor(options: PointKeeperOptions) {
-    const { pointGuard, tasks, environment } = options
+  constructor(context: FeatureContext) {
+    const { pointGuard, tasks, environment } = context
     const { clock } = environment
-    this.#options = options
+    this.#context = context
     this.#pointAtMs = clock.monotonicMs() - Math.max(0, clock.wallMs() - (pointGuard.pointAtMs ?? 0))
     this.#hasHadPoint = pointGuard.pointAtMs !== null
     this.#loop = tasks.whenWoken({ name: 'standby-point', onError: 'fatal' }, (run) => this.#run(run))
     pointGuard.onRemoved = () => {
       this.#onPointMoved()
-      options.onChange()
+      context.heartbeatNow()
       this.#loop.wake()
     }
   }
 
   /** undefined unless this broker is a standby. */
   get report(): StandbyReport | undefined {
-    const { pointGuard, environment } = this.#options
+    const { pointGuard, environment } = this.#context
     if (!this.#isStandby) return undefined
     const ageMs = Math.ceil(environment.clock.monotonicMs() - this.#pointAtMs)
     return {
@@ -97,7 +89,7 @@ export class PointKeeper {
    * without a point has nothing to go back to.
    */
   async advanceEarly(timeoutMs: number): Promise<string | null> {
-    const { pointGuard, tasks, environment } = this.#options
+    const { pointGuard, tasks, environment } = this.#context
     const deadlineMs = environment.clock.monotonicMs() + timeoutMs
     // The attempt in progress may have an older cut.
     const { number, startedAtMs } = this.#attempt
@@ -113,16 +105,16 @@ export class PointKeeper {
   onImage(): void {
     if (this.#wasStandby === this.#isStandby) return
     this.#wasStandby = this.#isStandby
-    if (this.#isStandby || this.#options.pointGuard.pointAtMs !== null) this.#loop.wake()
+    if (this.#isStandby || this.#context.pointGuard.pointAtMs !== null) this.#loop.wake()
   }
 
   get #isStandby(): boolean {
-    return isStandbyNode(this.#options.image(), this.#options.nodeId)
+    return isStandbyNode(this.#context.image(), this.#context.nodeId)
   }
 
   /** Makes one attempt to advance the point. Resolves to the delay before the next one. */
   async #run(run: TaskRun): Promise<number> {
-    const { pointGuard, settings, environment } = this.#options
+    const { pointGuard, settings, environment } = this.#context
     const intervalMs = settings.standbyPointIntervalMs
     const startedAtMs = environment.clock.monotonicMs()
     this.#attempt = { number: this.#attempt.number + 1, startedAtMs }
@@ -148,9 +140,9 @@ export class PointKeeper {
   }
 
   async #advance(next: NextPoint): Promise<void> {
-    const { pointGuard, environment, storedMetadataOffset, onChange } = this.#options
+    const { pointGuard, environment, controllerImage, heartbeatNow } = this.#context
     const { clock } = environment
-    if (storedMetadataOffset() === null)
+    if (controllerImage() === null)
       throw obstacle(
         'The standby has no controller, and so no copy of the metadata. Give it the role controller, and add the standby itself to its controller.quorum.voters (--peers).',
       )
@@ -169,12 +161,12 @@ export class PointKeeper {
     this.#hasHadPoint = true
     this.#pointAtMs = requested.monotonicMs + delayMs
     if (isFirst) environment.log.info('standby-point-stored', { partitions: cut.partitions.length })
-    onChange()
+    heartbeatNow()
   }
 
   /** Polls an active ordinary broker for a cut. The cut began at least `delayMs` after the first request. */
   async #requestCut(): Promise<{ readonly cut: StandbyCut; readonly delayMs: number }> {
-    const { peers, image, environment } = this.#options
+    const { peers, image, environment } = this.#context
     const ids = ordinaryBrokers(image()).flatMap((one) => (isBrokerActive(one) ? one.brokerId : []))
     const brokerId = ids.sort((a, b) => a - b)[this.#unansweredCount % ids.length]
     if (brokerId === undefined) throw obstacle("The standby's metadata shows no running ordinary broker.")
@@ -193,7 +185,7 @@ export class PointKeeper {
   }
 
   async #waitFor(next: NextPoint, cut: StandbyCut): Promise<void> {
-    const { tasks, environment } = this.#options
+    const { tasks, environment } = this.#context
     const sinceMs = environment.clock.monotonicMs()
     for (;;) {
       if (tasks.isStopped || !this.#isStandby) throw obstacle('The standby is stopping.')
@@ -212,8 +204,8 @@ export class PointKeeper {
    * leader may compact beyond the cut while the other logs catch up.
    */
   async #findAwaited(next: NextPoint, { metadataOffset }: StandbyCut): Promise<string | null> {
-    const { image, registry, storedMetadataOffset } = this.#options
-    if (Math.min(image().metadataOffset, storedMetadataOffset()!) < metadataOffset)
+    const { image, registry, controllerImage } = this.#context
+    if (Math.min(image().metadataOffset, controllerImage()!.metadataOffset) < metadataOffset)
       return 'The standby has not received the latest metadata.'
     let reason: string | null = null
     const flushes: Promise<void>[] = []
@@ -241,7 +233,7 @@ export class PointKeeper {
 
   /** Whether one log has reached the cut. A deleted partition counts as reached. */
   #check(key: PartitionKey, point: PartitionPoint): PointCheck {
-    const { image, registry } = this.#options
+    const { image, registry } = this.#context
     const assigned = partitionOf(image(), point)
     if (assigned === null) return { state: 'reached' }
     const hosted = registry.find(key)
@@ -268,7 +260,7 @@ export class PointKeeper {
    * point would never be replaced.
    */
   async #freeDiskIfFull(): Promise<void> {
-    const { directory, registry, pointGuard } = this.#options
+    const { directory, registry, pointGuard } = this.#context
     if (directory.readOnlyReason === null) return
     // Without the point, a log could drop the records that its leader has deleted (`hasDeletedRecords`), and the committed ones that the
     // object store has (below `objectsEndOffset`).
@@ -283,7 +275,7 @@ export class PointKeeper {
   }
 
   #onPointMoved(): void {
-    for (const partition of this.#options.registry.hostedPartitions) partition.pointMoved()
+    for (const partition of this.#context.registry.hostedPartitions) partition.pointMoved()
   }
 }
 

@@ -5,26 +5,23 @@
 // This file also serves `describe-standbys`. A standby's report gives the age of its point, and the obstacle that keeps it from advancing.
 
 import { settledWithin } from '../../base/async/settled-within.ts'
+import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { type ClusterImage, isStandbyNode } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import { clusterMetadata } from '../../formats/protocol/cluster-metadata.ts'
 import { describeStandbys } from '../../formats/protocol/standby.ts'
 import { advanceStandbyPoint, takeStandbyCut } from '../../formats/protocol/standby-cut.ts'
+import type { NodeId } from '../../model/ids.ts'
 import { type StandbyReport, unreportedStatus } from '../../model/standby/standby-status.ts'
-import type { BrokerFeature } from '../feature/broker-feature.ts'
+import type { BrokerFeature, FeatureContext } from '../feature/broker-feature.ts'
 import { CutService } from './cut-service.ts'
-import { PointKeeper, type PointKeeperOptions } from './point-keeper.ts'
-import { StandbyDialer } from './standby-dialer.ts'
+import { PointKeeper } from './point-keeper.ts'
 
 /** A standby waits only briefly for the controller's view. In a disaster its own status matters most, and no controller will respond. */
 const CONTROLLER_WAIT_MS = 1_000
 const CONTROLLER_TIMEOUT_MS = 5_000
 
 type Description = ResponseOf<typeof describeStandbys>
-
-export interface StandbyFeatureOptions extends PointKeeperOptions {
-  /** The metadata of this node's own controller; null if the node has none. */
-  readonly controllerImage: () => ClusterImage | null
-}
 
 export interface StandbyFeature extends BrokerFeature {
   readonly keeper: PointKeeper
@@ -33,14 +30,14 @@ export interface StandbyFeature extends BrokerFeature {
   describe(request: RequestOf<typeof describeStandbys>): Promise<Description>
 }
 
-export function standbyFeature(options: StandbyFeatureOptions): StandbyFeature {
-  const keeper = new PointKeeper({ ...options, tasks: options.tasks.child() })
-  const cuts = new CutService(options)
-  const dialer = new StandbyDialer(options)
+export function standbyFeature(context: FeatureContext): StandbyFeature {
+  const keeper = new PointKeeper({ ...context, tasks: context.tasks.child() })
+  const cuts = new CutService(context)
+  const dialer = new StandbyDialer(context)
   return {
     keeper,
-    storedImage: () => storedImageOf(options),
-    describe: (request) => describe(options, keeper, request),
+    storedImage: () => storedImageOf(context),
+    describe: (request) => describe(context, keeper, request),
     addHandlers(router) {
       router.handle(takeStandbyCut, async ({ body }) => ({ body: await cuts.handle(body) }))
       router.handle(advanceStandbyPoint, async ({ body }) => ({
@@ -60,12 +57,7 @@ export function standbyFeature(options: StandbyFeatureOptions): StandbyFeature {
  * that controller applies only the entries that it knew to be committed, and those may not include this node's registration. The node then
  * counts as a standby if it has a point on its disk.
  */
-function storedImageOf({
-  nodeId,
-  image,
-  controllerImage,
-  pointGuard,
-}: StandbyFeatureOptions): ClusterImage | null {
+function storedImageOf({ nodeId, image, controllerImage, pointGuard }: FeatureContext): ClusterImage | null {
   const stored = controllerImage()
   if (stored === null || image().clusterId !== null) return null
   const isStandby =
@@ -74,11 +66,11 @@ function storedImageOf({
 }
 
 /** undefined unless this node is a standby. */
-function ownReport(options: StandbyFeatureOptions, keeper: PointKeeper): StandbyReport | undefined {
-  if (storedImageOf(options) === null) return keeper.report
-  const { pointAtMs } = options.pointGuard
+function ownReport(context: FeatureContext, keeper: PointKeeper): StandbyReport | undefined {
+  if (storedImageOf(context) === null) return keeper.report
+  const { pointAtMs } = context.pointGuard
   const ageMs =
-    pointAtMs === null ? null : Math.max(0, Math.ceil(options.environment.clock.wallMs() - pointAtMs))
+    pointAtMs === null ? null : Math.max(0, Math.ceil(context.environment.clock.wallMs() - pointAtMs))
   return { pointAgeMs: ageMs, obstacle: 'The standby has reached no active controller since it started.' }
 }
 
@@ -87,14 +79,14 @@ function ownReport(options: StandbyFeatureOptions, keeper: PointKeeper): Standby
  * as silent if no controller responds in time.
  */
 async function describe(
-  options: StandbyFeatureOptions,
+  context: FeatureContext,
   keeper: PointKeeper,
   request: RequestOf<typeof describeStandbys>,
 ): Promise<Description> {
-  const { nodeId, controllerChannel, image, environment } = options
-  if (ownReport(options, keeper) === undefined)
+  const { nodeId, controllerChannel, image, environment } = context
+  if (ownReport(context, keeper) === undefined)
     return await controllerChannel.request(describeStandbys, request, request)
-  const known = (storedImageOf(options) ?? image()).standbys?.nodeIds ?? []
+  const known = (storedImageOf(context) ?? image()).standbys?.nodeIds ?? []
   let description: Description = {
     standbys: [...new Set([...known, nodeId])]
       .sort((a, b) => a - b)
@@ -109,11 +101,53 @@ async function describe(
   })
   await settledWithin(environment.clock, [forwarded], Math.min(request.timeoutMs, CONTROLLER_WAIT_MS))
   const { standbys, controllerId } = description
-  const own = ownReport(options, keeper)
+  const own = ownReport(context, keeper)
   return {
     controllerId,
     standbys: standbys.map((status) =>
       status.nodeId === nodeId && own !== undefined ? { ...status, ...own, reportAgeMs: 0 } : status,
     ),
+  }
+}
+
+/** About this long after a link heals, both regions may still take writes. */
+const DIAL_INTERVAL_MS = 2_000
+const DIAL_TIMEOUT_MS = 5_000
+
+/**
+ * Dials the standbys that have fallen silent. While the link was down, an operator may have recovered the cluster on one of them, and this
+ * node must then exit. A node learns of a recovery only on a connection that it has opened itself (ADR 68).
+ */
+class StandbyDialer {
+  readonly #context: FeatureContext
+  readonly #loop: TaskLoop
+  #isActive = false
+
+  constructor(context: FeatureContext) {
+    this.#context = context
+    this.#loop = context.tasks.whenWoken({ name: 'standby-dial', onError: 'fatal' }, () => this.#dialAll())
+  }
+
+  onImage(): void {
+    if (!this.#isActive && this.#silentStandbys().length > 0) this.#loop.wake()
+  }
+
+  async #dialAll(): Promise<number> {
+    const { peers } = this.#context
+    const standbys = this.#silentStandbys()
+    this.#isActive = standbys.length > 0
+    // Only the handshake matters. The request makes a connection that has died silently show itself.
+    await Promise.allSettled(
+      standbys.map((id) =>
+        peers.toBroker(id, clusterMetadata, { topics: [] }, { timeoutMs: DIAL_TIMEOUT_MS }),
+      ),
+    )
+    return this.#isActive ? DIAL_INTERVAL_MS : NEVER
+  }
+
+  #silentStandbys(): readonly NodeId[] {
+    const image = this.#context.image()
+    if (isStandbyNode(image, this.#context.nodeId)) return []
+    return image.standbys?.nodeIds.filter((id) => image.brokers.get(id)?.fenced === true) ?? []
   }
 }

@@ -1,9 +1,7 @@
-// A delayed job with an id waits as a timer, whose id is derived from the job's key and id. A broker uses this file to look up, add or
-// cancel such timers at the leaders of the timer topic.
 import { toByteString } from '../../base/byte-string.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import { groupBy } from '../../base/group-by.ts'
-import type { RequestOf } from '../../formats/protocol/api.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import { updateJobTimers } from '../../formats/protocol/timers/job-timers.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
@@ -14,10 +12,9 @@ import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { findCoordinatorTopic, TIMER_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
-import type { JobTimersResponse } from './job-timer-updates.ts'
 
 type Operation = RequestOf<typeof updateJobTimers>['operations'][number]
-export type JobTimer = NonNullable<JobTimersResponse['results'][number]['timer']>
+export type JobTimer = NonNullable<ResponseOf<typeof updateJobTimers>['results'][number]['timer']>
 
 export interface JobTimerRequest extends Partial<Omit<Operation, 'timerId'>> {
   readonly key: Uint8Array | null
@@ -26,21 +23,17 @@ export interface JobTimerRequest extends Partial<Omit<Operation, 'timerId'>> {
   readonly batch?: Uint8Array
 }
 
-interface RequestOptions {
-  readonly topicId: TopicId
-  readonly timeoutMs: number
-  /** For lookups: the partitions of the timer topic that are known to have no timer of the topic. The responses add to it. */
-  readonly emptyPartitions?: Set<PartitionIndex>
-}
-
 /**
  * A request with `add` or `cancel` changes the job's timer, and one with neither looks it up. Resolves to each job's timer after its
  * request, null if it has none, or an error. Only an error that is `definite` proves that nothing has changed.
+ * @param emptyPartitions for lookups: the partitions of the timer topic known to have no timer of the topic. The responses add to it.
  */
 export async function requestJobTimers(
   { environment, peers, newestImage }: FeatureContext,
   requests: readonly JobTimerRequest[],
-  { topicId, timeoutMs, emptyPartitions }: RequestOptions,
+  topicId: TopicId,
+  timeoutMs: number,
+  emptyPartitions?: Set<PartitionIndex>,
 ): Promise<readonly (JobTimer | VltavaError | null)[]> {
   const results: (JobTimer | VltavaError | null)[] = requests.map(() => null)
   const topic = findCoordinatorTopic(newestImage(), TIMER_COORDINATOR_TOPIC)

@@ -4,6 +4,7 @@
 // Each job carries the random *send id* of the call that sent it, which tells a retry from another job with the same id. A cancellation
 // applies only to the job with its send id. An addition replaces an existing timer only if that job was cancelled or has ended
 // (`replaces`). The addition's `freeBelow` shows the latter: all jobs with this id below that offset of the target partition have ended.
+
 import { idHeaderOf } from '../../core/keys/index-batches.ts'
 import { cancelled, refusalBy, replaces, sendIdOf } from '../../core/timers/publication.ts'
 import { packTimers, storedKeyOf, type Timer } from '../../core/timers/stored-timer.ts'
@@ -16,28 +17,22 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Offset, TopicId } from '../../model/ids.ts'
 import { PUBLISHED_TIMER_HEADERS } from '../../model/timers/timer-headers.ts'
 import { toPartitionError } from '../common/partition-error.ts'
-import type { LeaderRole } from '../partition/leader-role.ts'
-import { toTargetTopic } from './target-topics.ts'
-import type { TimerLog } from './timer-log.ts'
-import type { TimerWriter, TimerWriterOptions } from './timer-writer.ts'
+import { type TimerContext, toTargetTopic } from './timer-context.ts'
+import type { TimerShard } from './timer-shard.ts'
 
 type Request = RequestOf<typeof updateJobTimers>
 type Addition = NonNullable<Request['operations'][number]['add']>
 export type JobTimersResponse = ResponseOf<typeof updateJobTimers>
 
-export interface JobTimersUpdate extends Request {
-  readonly payload: Uint8Array
-  readonly confirmLeadership: (role: LeaderRole) => Promise<void>
-}
-
 export async function applyJobTimerUpdates(
-  options: TimerWriterOptions,
-  { log, writer }: { readonly log: TimerLog; readonly writer: TimerWriter },
-  { topicId, operations, payload, confirmLeadership }: JobTimersUpdate,
+  context: TimerContext,
+  { log, writer }: TimerShard,
+  { topicId, operations }: Request,
+  payload: Uint8Array,
 ): Promise<JobTimersResponse> {
-  const { cpu, clock } = options.environment
+  const { cpu, clock } = context.environment
   const ids = operations.map(({ timerId }) => cpu.encodeUtf8(timerId))
-  if (operations.some(({ add }) => add !== null)) await options.timerClock.refresh()
+  if (operations.some(({ add }) => add !== null)) await context.timerClock.refresh()
   const read = new Map<Offset, Timer>()
   const findEntries = () => ids.map((id) => log.index.find(topicId, id))
   // The index has only the offsets of timers, so read their records. It can change during a read, so repeat until all are read. There is no
@@ -51,7 +46,7 @@ export async function applyJobTimerUpdates(
     for (const { entry, timer } of timers) read.set(entry.offset, { ...timer, key: null, value: null })
   }
   // `delayStartMs` is the time as the controllers have confirmed it, or null if they never have.
-  const timestampMs = options.timerClock.delayStartMs() ?? Math.max(0, Math.ceil(clock.wallMs()))
+  const timestampMs = context.timerClock.delayStartMs() ?? Math.max(0, Math.ceil(clock.wallMs()))
   const shortageFor = writer.admission(log.index)
   const changes: { readonly timer: Timer; readonly timestampMs: number }[] = []
   let end = 0
@@ -72,7 +67,7 @@ export async function applyJobTimerUpdates(
         if (shortage !== null)
           throw new VltavaError('POLICY_VIOLATION', `The delayed job cannot be stored: ${shortage}.`)
         const added = toTimer(
-          options,
+          context,
           { ...add, topicId, timerId: ids[i]! },
           payload.subarray(end - add.batchBytes, end),
         )
@@ -87,7 +82,7 @@ export async function applyJobTimerUpdates(
   // A committed write proves the leadership. Without one, confirm it separately, and wait until the timers that were read are committed.
   if (changes.length > 0) await log.commit(packTimers(changes, cpu).map((builder) => builder.build()))
   else {
-    await confirmLeadership(log.role)
+    await context.leadership.confirm(log.role)
     await log.whenCommitted(Math.max(0, ...entries.map((entry) => (entry?.offset ?? -1) + 1)))
   }
   return { results, hasTimers: log.index.tables.has(topicId) }
@@ -95,7 +90,7 @@ export async function applyJobTimerUpdates(
 
 /** @param batch an item that the leader of the job's partition has validated */
 function toTimer(
-  { environment: { cpu }, timerClock, image }: TimerWriterOptions,
+  { environment: { cpu }, timerClock, image }: TimerContext,
   {
     topicId,
     timerId,

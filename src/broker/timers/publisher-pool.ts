@@ -4,6 +4,7 @@
 //
 // No id needs to be fenced for safety: a transaction writes to its targets only after its tombstones in the timer topic are replicated. A
 // deposed leader never gets that far.
+
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { Backoff } from '../../base/backoff.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
@@ -18,8 +19,7 @@ import { TIMER_PUBLISHERS_MAX } from '../../model/limits.ts'
 import { TIMER_TRANSACTIONAL_ID_PREFIX } from '../../model/timers/timer-headers.ts'
 import type { TransactionalProducerIdentity } from '../../model/transactions/transaction.ts'
 import { TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
-import type { FeatureContext } from '../feature/broker-feature.ts'
-import type { TransactionCoordinator } from '../transactions/transaction-coordinator.ts'
+import type { TimerContext } from './timer-context.ts'
 
 /**
  * Longer than a transaction waits for a target topic. It matters only if a leader dies and its successor does not know of the transaction.
@@ -31,10 +31,6 @@ const REQUEST_TIMEOUT_MS = 8_000
 const INIT_PATIENCE_MS = 500
 const BACKOFF: Backoff = { baseMs: 50, maxMs: 1_000 }
 
-export interface PublisherPoolOptions extends FeatureContext {
-  readonly transactions: Pick<TransactionCoordinator, 'find'>
-}
-
 export interface Publisher extends TransactionalProducerIdentity {
   readonly number: number
 }
@@ -42,7 +38,7 @@ export interface Publisher extends TransactionalProducerIdentity {
 export class PublisherPool {
   /** Why the last initialization failed; null after one that succeeded. */
   lastError: VltavaError | null = null
-  readonly #options: PublisherPoolOptions
+  readonly #context: TimerContext
   readonly #partition: PartitionIndex
   readonly #onIdle: () => void
   readonly #idle: Publisher[] = []
@@ -52,17 +48,17 @@ export class PublisherPool {
   readonly #tasks: TaskScope
   #grownAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(options: PublisherPoolOptions, partition: PartitionIndex, onIdle: () => void) {
-    this.#options = options
+  constructor(context: TimerContext, partition: PartitionIndex, onIdle: () => void) {
+    this.#context = context
     this.#partition = partition
     this.#onIdle = onIdle
-    this.#tasks = options.tasks.child()
+    this.#tasks = context.tasks.child()
   }
 
   /** Whether `take` returns a publisher. If not, another id is initialized, as far as the limit allows. */
   prepare(): boolean {
     if (this.#idle.length > 0) return true
-    const nowMs = this.#options.environment.clock.monotonicMs()
+    const nowMs = this.#context.environment.clock.monotonicMs()
     if (this.#known.size >= TIMER_PUBLISHERS_MAX || nowMs < this.#grownAtMs + INIT_PATIENCE_MS) return false
     this.#grownAtMs = nowMs
     let number = 0
@@ -88,7 +84,7 @@ export class PublisherPool {
    * is unknown, and the caller must reset the publisher.
    */
   async commit(publisher: Publisher): Promise<void> {
-    const { clock } = this.#options.environment
+    const { clock } = this.#context.environment
     const { transactionalId, producerId, producerEpoch, number } = publisher
     const startedAtMs = clock.monotonicMs()
     const body = await this.#request(endTransaction, {
@@ -127,10 +123,10 @@ export class PublisherPool {
     const transactionalId = `${TIMER_TRANSACTIONAL_ID_PREFIX}${this.#partition}-${number}`
     const transactionTimeoutMs = Math.min(
       TRANSACTION_TIMEOUT_MS,
-      this.#options.settings.transactions.timeoutMaxMs,
+      this.#context.settings.transactions.timeoutMaxMs,
     )
     const request = { transactionalId, transactionTimeoutMs, current: null, automatic: false }
-    await this.#options.transactions.find(transactionalId, { create: true })
+    await this.#context.transactions.find(transactionalId, { create: true })
     if (this.#tasks.isStopped) return
     const body = await this.#request(initTransactions, request)
     this.lastError = null
@@ -145,6 +141,6 @@ export class PublisherPool {
   ): Promise<ResponseOf<A>> {
     const target = { topic: TRANSACTION_COORDINATOR_TOPIC, key: body.transactionalId }
     const timeout = { timeoutMs: REQUEST_TIMEOUT_MS, isAdaptive: true }
-    return (await this.#options.peers.toCoordinator(target, api, body, timeout)).body
+    return (await this.#context.peers.toCoordinator(target, api, body, timeout)).body
   }
 }

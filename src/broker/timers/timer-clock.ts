@@ -28,10 +28,6 @@ const READING_LIFETIME_MS = 5_000
 /** If the wall clock and the monotonic clock part by more, the wall clock was set or the machine was suspended. */
 const JUMP_MIN_MS = 1_000
 
-export interface TimerClockOptions extends FeatureContext {
-  readonly voterClockReader: Pick<VoterClockReader, 'query' | 'isStopped'>
-}
-
 interface Reading extends TimeBounds {
   readonly monotonicMs: number
   /** The local wall time minus the monotonic time. */
@@ -39,7 +35,8 @@ interface Reading extends TimeBounds {
 }
 
 export class TimerClock {
-  readonly #options: TimerClockOptions
+  readonly #context: FeatureContext
+  readonly #voterClockReader: VoterClockReader
   #readings: readonly Reading[] = []
   #lastReading: Reading | null = null
   #isTrusted = true
@@ -47,13 +44,14 @@ export class TimerClock {
   #nextRefreshAtMs = Number.NEGATIVE_INFINITY
   #refreshing: Promise<void> | null = null
 
-  constructor(options: TimerClockOptions) {
-    this.#options = options
+  constructor(context: FeatureContext, voterClockReader: VoterClockReader) {
+    this.#context = context
+    this.#voterClockReader = voterClockReader
   }
 
   /** A time that has certainly been reached; null if there is no verified one. Call `refresh` regularly to keep it so. */
   nowMs(): number | null {
-    const { clock } = this.#options.environment
+    const { clock } = this.#context.environment
     if (timeSkipsOf(clock)?.isControlled) return clock.wallMs()
     const readings = this.#currentReadings()
     if (!this.#isTrusted || readings.length === 0) return null
@@ -66,7 +64,7 @@ export class TimerClock {
    * null if the controllers have never confirmed a time: the local clock alone could be behind.
    */
   delayStartMs(): number | null {
-    const { clock } = this.#options.environment
+    const { clock } = this.#context.environment
     // The nodes of a test cluster share one clock, and a skip of exactly the delay must reach the due time.
     if (timeSkipsOf(clock) !== undefined) return clock.wallMs()
     const offsets = this.#currentReadings().map(({ upperOffsetMs }) => upperOffsetMs)
@@ -77,7 +75,7 @@ export class TimerClock {
 
   /** Like `delayStartMs`, but without the fallback: by a local clock that is ahead, a schedule would miss its first runs. */
   scheduleStartMs(): number | null {
-    const isKnown = this.hasReading || timeSkipsOf(this.#options.environment.clock) !== undefined
+    const isKnown = this.hasReading || timeSkipsOf(this.#context.environment.clock) !== undefined
     return isKnown ? this.delayStartMs() : null
   }
 
@@ -88,12 +86,12 @@ export class TimerClock {
 
   /** Verifies the time, unless that was just done. Returns the verification that is in progress, if any. */
   refresh(): Promise<void> | null {
-    const { clock } = this.#options.environment
+    const { clock } = this.#context.environment
     if (timeSkipsOf(clock)?.isControlled) return null
     const hasJumped = this.#readings.length > 0 && !this.hasReading
     if (this.#refreshing !== null || (!hasJumped && clock.monotonicMs() < this.#nextRefreshAtMs))
       return this.#refreshing
-    this.#options.tasks.spawn({ name: 'timer-clock', onError: 'fatal' }, (run) => {
+    this.#context.tasks.spawn({ name: 'timer-clock', onError: 'fatal' }, (run) => {
       this.#refreshing = this.#read().finally(() => {
         if (!this.#isTrusted) run.skip()
         this.#doubtsCount = this.#isTrusted ? 0 : this.#doubtsCount + 1
@@ -107,7 +105,7 @@ export class TimerClock {
   }
 
   #currentReadings(): readonly Reading[] {
-    const { clock } = this.#options.environment
+    const { clock } = this.#context.environment
     const nowMs = clock.monotonicMs()
     const offsetMs = clock.wallMs() - nowMs
     return this.#readings.filter(
@@ -117,7 +115,7 @@ export class TimerClock {
   }
 
   async #read(): Promise<void> {
-    const { environment, clockCheck, voterClockReader } = this.#options
+    const { environment, clockCheck } = this.#context
     const { clock } = environment
     const agreesWithLocalClock = (voters: readonly VoterWallClockReply[]): boolean => {
       const lowerOffsetMs = quorumTimeBounds(voters)?.lowerOffsetMs ?? Number.NEGATIVE_INFINITY
@@ -125,9 +123,9 @@ export class TimerClock {
     }
     const [checked, voters] = await Promise.all([
       clockCheck.now(),
-      voterClockReader.query(agreesWithLocalClock),
+      this.#voterClockReader.query(agreesWithLocalClock),
     ])
-    if (voterClockReader.isStopped) return
+    if (this.#voterClockReader.isStopped) return
     const monotonicMs = clock.monotonicMs()
     const localOffsetMs = clock.wallMs() - monotonicMs
     const bounds = quorumTimeBounds(voters)

@@ -3,64 +3,74 @@
 // topic, nothing here runs.
 
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import type { eraseTimers } from '../../formats/protocol/keys/erase-timers.ts'
 import type { restoreTimers } from '../../formats/protocol/object-storage/restore-apis.ts'
-import type { countTimers, listTimers, prepareTimers } from '../../formats/protocol/timers/timers.ts'
+import type { updateJobTimers } from '../../formats/protocol/timers/job-timers.ts'
+import type {
+  cancelPendingTimer,
+  countTimers,
+  listTimers,
+  prepareTimers,
+} from '../../formats/protocol/timers/timers.ts'
 import type { LeaderAppendResult } from '../../io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { budgetBytes, type MemoryUse } from '../../model/memory-budgets.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { TransactionMarker } from '../../model/transactions/transaction.ts'
 import { TIMER_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
-import { CoordinatorFinder } from '../coordinator-runtime/coordinator-finder.ts'
-import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
+import { CoordinatorFinder, CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { BatchConverter, ConverterAppend } from '../requests/produce-handler.ts'
-import type { JobTimersResponse, JobTimersUpdate } from './job-timer-updates.ts'
-import type { KeyTimersRequest, KeyTimersResponse } from './key-timers.ts'
+import type { VoterClockReader } from '../upkeep/clock-check.ts'
+import { applyJobTimerUpdates, type JobTimersResponse } from './job-timer-updates.ts'
 import { ScheduleCalculator } from './schedule-calculator.ts'
-import type { TimerCancellation, TimerCancellationResponse } from './timer-cancellation.ts'
-import { TimerClock, type TimerClockOptions } from './timer-clock.ts'
-import type { TimerCounts } from './timer-dispatcher.ts'
-import { type TargetCount, TimerShard, type TimerShardOptions } from './timer-shard.ts'
+import {
+  cancelTimerInLog,
+  endKeyTimers,
+  type KeyTimersResponse,
+  type TimerCancellationResponse,
+} from './timer-cancellation.ts'
+import { TimerClock } from './timer-clock.ts'
+import type { TimerContext, TimerCounts } from './timer-context.ts'
+import { type TargetCount, TimerShard } from './timer-shard.ts'
 
 /** How long a listing waits for a loading shard. */
 const HOLD_MAX_MS = 2_000
 
-export type TimerCoordinatorOptions = Omit<
-  TimerShardOptions,
-  'timerClock' | 'counts' | 'memory' | 'calculator'
-> &
-  TimerClockOptions
-
 export class TimerCoordinator implements BatchConverter {
   readonly counts: TimerCounts = { published: 0, latenessMs: 0, dropped: 0, publishedRuns: 0, skippedRuns: 0 }
-  readonly #options: TimerCoordinatorOptions
+  readonly #context: TimerContext
   readonly #finder: CoordinatorFinder
   readonly #shards: CoordinatorShards<TimerShard>
 
-  constructor(options: TimerCoordinatorOptions) {
-    const { settings } = options
-    const shardOptions = {
-      ...options,
-      timerClock: new TimerClock(options),
-      calculator: new ScheduleCalculator(options.environment.clock),
+  constructor(
+    feature: FeatureContext,
+    voterClockReader: VoterClockReader,
+    others: Pick<TimerContext, 'transactions' | 'verifier' | 'leadership'>,
+  ) {
+    const context: TimerContext = {
+      ...feature,
+      ...others,
+      timerClock: new TimerClock(feature, voterClockReader),
+      calculator: new ScheduleCalculator(feature.environment.clock),
       counts: this.counts,
       memory: () => this.memory,
     }
-    this.#options = options
-    this.#finder = new CoordinatorFinder(TIMER_COORDINATOR_TOPIC, { ...options, settings: settings.timers })
-    this.#shards = new CoordinatorShards({
-      ...options,
-      topic: TIMER_COORDINATOR_TOPIC,
-      createShard: (loader) =>
-        new TimerShard({ ...shardOptions, tasks: loader.tasks }, loader, () => this.#shards.reload(loader)),
-    })
+    this.#context = context
+    this.#finder = new CoordinatorFinder(context, TIMER_COORDINATOR_TOPIC)
+    this.#shards = new CoordinatorShards(
+      context,
+      TIMER_COORDINATOR_TOPIC,
+      (loader) =>
+        new TimerShard({ ...context, tasks: loader.tasks }, loader, () => this.#shards.reload(loader)),
+    )
   }
 
   get memory(): MemoryUse {
     let usedBytes = 0
     for (const { sizeBytes } of this.#shards.active()) usedBytes += sizeBytes
-    return { usedBytes, limitBytes: budgetBytes('timers', this.#options.environment.process.memoryMaxBytes) }
+    return { usedBytes, limitBytes: budgetBytes('timers', this.#context.environment.process.memoryMaxBytes) }
   }
 
   /** Call after the local partitions have taken their roles from a new metadata image. */
@@ -72,7 +82,7 @@ export class TimerCoordinator implements BatchConverter {
   /** Creates the timer topic unless it exists. */
   async prepare(): Promise<ResponseOf<typeof prepareTimers>> {
     const { topicId } = await this.#finder.partitionOf('')
-    return { topicId, partitions: this.#options.registry.appliedImage.topics.get(topicId)!.partitions.length }
+    return { topicId, partitions: this.#context.registry.appliedImage.topics.get(topicId)!.partitions.length }
   }
 
   /** Gets the batches that clients produce to the timer topic, in place of the log. The shard's writer turns them into stored timers. */
@@ -103,26 +113,34 @@ export class TimerCoordinator implements BatchConverter {
     return { targets: this.#shards.forPartition(partition).count() }
   }
 
-  async updateJobTimers(update: JobTimersUpdate): Promise<JobTimersResponse> {
+  async updateJobTimers(
+    update: RequestOf<typeof updateJobTimers>,
+    payload: Uint8Array,
+  ): Promise<JobTimersResponse> {
     await this.#shards.waitWhileLoading(update.partition, HOLD_MAX_MS)
-    return await this.#shards.forPartition(update.partition).updateJobTimers(update)
+    return await applyJobTimerUpdates(
+      this.#context,
+      this.#shards.forPartition(update.partition),
+      update,
+      payload,
+    )
   }
 
-  async cancel(request: TimerCancellation): Promise<TimerCancellationResponse> {
+  async cancel(request: RequestOf<typeof cancelPendingTimer>): Promise<TimerCancellationResponse> {
     await this.#shards.waitWhileLoading(request.partition, HOLD_MAX_MS)
-    return await this.#shards.forPartition(request.partition).cancel(request)
+    return await cancelTimerInLog(this.#context, this.#shards.forPartition(request.partition).log, request)
   }
 
-  async eraseTimers(request: KeyTimersRequest): Promise<KeyTimersResponse> {
+  async eraseTimers(request: RequestOf<typeof eraseTimers>): Promise<KeyTimersResponse> {
     await this.#shards.waitWhileLoading(request.partition, HOLD_MAX_MS)
-    return await this.#shards.forPartition(request.partition).eraseTimers(request)
+    return await endKeyTimers(this.#context, this.#shards.forPartition(request.partition).log, request)
   }
 
   async restoreTimers(
     { partition, topicId, metadataOffset }: RequestOf<typeof restoreTimers>,
     batches: Uint8Array,
   ): Promise<void> {
-    await this.#options.whenApplied(metadataOffset, HOLD_MAX_MS)
+    await this.#context.whenApplied(metadataOffset, HOLD_MAX_MS)
     await this.#shards.waitWhileLoading(partition, HOLD_MAX_MS)
     await this.#shards.forPartition(partition).restoreTimers(topicId, batches)
   }

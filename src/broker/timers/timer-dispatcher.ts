@@ -1,11 +1,3 @@
-// Publishes the due timers of one partition of the timer topic to their target topics. It works in rounds: each round selects due timers,
-// reads them from the log, and writes them in one transaction, with a transactional id (a publisher) from a pool. Jobs with an id need no
-// transaction, and go through `publishJobs`.
-//
-// A target is in one round at a time, so its timers keep their order. Timers that their target does not take are blocked: they are set
-// aside, and tried again later. After a failed write the target is suspect, and gets rounds of its own, so that it cannot hold up the
-// others.
-
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER } from '../../base/async/task-scope.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
@@ -29,15 +21,12 @@ import type { TopicId } from '../../model/ids.ts'
 import { TIMER_ROUND_MAX } from '../../model/limits.ts'
 import { isBeingCreated } from '../../model/object-storage/restore-state.ts'
 import { SCHEDULES_PER_ROUND_MAX } from '../../model/timers/schedule.ts'
-import { planSuccessors } from './due-schedules.ts'
-import { endTimers, publishJobs } from './job-publication.ts'
-import { type Publisher, PublisherPool, type PublisherPoolOptions } from './publisher-pool.ts'
-import type { ScheduleCalculator } from './schedule-calculator.ts'
-import { endSchedulesOfDeletedUsers } from './schedule-sweep.ts'
-import { toTargetTopic, unavailableReason } from './target-topics.ts'
-import type { TimerClock } from './timer-clock.ts'
+import { type Publisher, PublisherPool } from './publisher-pool.ts'
+import { planSuccessors } from './schedule-calculator.ts'
+import { type TimerContext, toTargetTopic, unavailableReason } from './timer-context.ts'
 import type { TimerLog } from './timer-log.ts'
-import { type TimerTransactionOptions, type WriteResult, writeTransaction } from './timer-transaction.ts'
+import { endTimers, publishJobs, type WriteResult, writeTransaction } from './timer-publication.ts'
+import { endSchedulesOfDeletedUsers } from './timer-upkeep.ts'
 
 /** A transaction costs about seven replicated writes, whatever its size, so timers wait this long to share one. */
 const ROUND_INTERVAL_MS = 50
@@ -52,23 +41,6 @@ const SLEEP_MAX_MS = 5_000
 const STALLED_RETRY_MS = 250
 const STALLED_WARN_AFTER_MS = 10_000
 
-export interface TimerCounts {
-  published: number
-  /** The sum of the lateness of all published timers. */
-  latenessMs: number
-  dropped: number
-  /** The runs of schedules; the published ones are part of `published`. */
-  publishedRuns: number
-  skippedRuns: number
-}
-
-export interface TimerDispatcherOptions extends PublisherPoolOptions, TimerTransactionOptions {
-  /** Gives the time by which timers become due, checked against the controllers' clocks. It gives none while the clock is in doubt. */
-  readonly timerClock: TimerClock
-  readonly counts: TimerCounts
-  readonly calculator: ScheduleCalculator
-}
-
 interface TroubledTarget {
   readonly backoff: TargetBackoff
   /** The topic's metadata when its first timer was blocked. A change may have removed the cause. */
@@ -78,7 +50,7 @@ interface TroubledTarget {
 }
 
 export class TimerDispatcher {
-  readonly #options: TimerDispatcherOptions
+  readonly #context: TimerContext
   readonly #log: TimerLog
   readonly #pool: PublisherPool
   readonly #wakeTimer: WakeTimer
@@ -90,14 +62,14 @@ export class TimerDispatcher {
   #notBeforeMs = 0
   #stalledSinceMs: number | null = null
 
-  constructor(options: TimerDispatcherOptions, log: TimerLog) {
-    const { environment } = options
-    this.#options = options
+  constructor(context: TimerContext, log: TimerLog) {
+    const { environment } = context
+    this.#context = context
     this.#log = log
-    this.#pool = new PublisherPool(options, log.role.partition, () => this.wake())
-    this.#wakeTimer = options.tasks.own(new WakeTimer(environment.clock, () => this.#dispatch()))
+    this.#pool = new PublisherPool(context, log.role.partition, () => this.wake())
+    this.#wakeTimer = context.tasks.own(new WakeTimer(environment.clock, () => this.#dispatch()))
     this.#warnings = new RateLimitedLog(environment)
-    options.tasks.listenToSkips({
+    context.tasks.listenToSkips({
       activity: () => this.#activity(),
       dueInMs: () => this.#firstReadyMs() - environment.clock.wallMs(),
       onSkip: () => {
@@ -116,7 +88,7 @@ export class TimerDispatcher {
   /** @param readyMs the wall time at which there may be something to do. */
   wake(readyMs = 0): void {
     if (this.#log.hasEnded || readyMs === NEVER) return
-    const { clock } = this.#options.environment
+    const { clock } = this.#context.environment
     this.#wakeAfter(Math.min(readyMs - CLOCK_LEAD_MS - clock.wallMs(), SLEEP_MAX_MS))
   }
 
@@ -145,13 +117,13 @@ export class TimerDispatcher {
   }
 
   #wakeAfter(delayMs: number): void {
-    const nowMs = this.#options.environment.clock.monotonicMs()
+    const nowMs = this.#context.environment.clock.monotonicMs()
     this.#wakeTimer.arm(Math.max(nowMs + Math.max(0, delayMs), this.#notBeforeMs))
   }
 
   /** Starts rounds for the targets that have due timers and are in no round, and sets the next wake-up. */
   #dispatch(): void {
-    const { environment, timerClock, newestImage } = this.#options
+    const { environment, timerClock, newestImage } = this.#context
     if (this.#log.hasEnded) return
     this.#retryBlocked()
     const { topics, restores } = newestImage()
@@ -192,7 +164,7 @@ export class TimerDispatcher {
   #startRounds(due: readonly TopicId[], nowMs: number): void {
     const isSuspect = (topicId: TopicId): boolean => this.#troubled.get(topicId)?.backoff.isSuspect ?? false
     const shared = due.filter((topicId) => !isSuspect(topicId)).slice(0, TARGETS_PER_ROUND_MAX)
-    this.#notBeforeMs = this.#options.environment.clock.monotonicMs() + ROUND_INTERVAL_MS
+    this.#notBeforeMs = this.#context.environment.clock.monotonicMs() + ROUND_INTERVAL_MS
     if (shared.length > 0) this.#startRound(shared, nowMs, false)
     for (const topicId of due.filter(isSuspect))
       if (this.#inFlight.suspectRounds < SUSPECT_ROUNDS_IN_FLIGHT_MAX)
@@ -205,7 +177,7 @@ export class TimerDispatcher {
     const inFlight = this.#inFlight
     inFlight.rounds++
     if (isSuspect) inFlight.suspectRounds++
-    this.#options.tasks.spawn({ name: 'timer-publication', onError: 'fatal' }, async (run) => {
+    this.#context.tasks.spawn({ name: 'timer-publication', onError: 'fatal' }, async (run) => {
       await this.#runRound(publisher, topicIds, nowMs, run)
       inFlight.rounds--
       if (isSuspect) inFlight.suspectRounds--
@@ -240,7 +212,7 @@ export class TimerDispatcher {
       if (!(error instanceof VltavaError)) throw error
       if (this.#log.hasEnded) return
       this.#pool.reset(publisher.number)
-      this.#notBeforeMs = this.#options.environment.clock.monotonicMs() + STALLED_RETRY_MS
+      this.#notBeforeMs = this.#context.environment.clock.monotonicMs() + STALLED_RETRY_MS
       run.recordFailure(error)
       this.#stall(error.message)
     }
@@ -255,7 +227,7 @@ export class TimerDispatcher {
     topicIds: readonly TopicId[],
     nowMs: number,
   ): Promise<readonly WriteResult[] | null> {
-    const { environment, timerClock, newestImage } = this.#options
+    const { environment, timerClock, newestImage } = this.#context
     const timers = await this.#prepare(this.#select(topicIds, nowMs), nowMs)
     const { topics } = newestImage()
     const destinations = new Map<TopicId, Destination>()
@@ -280,7 +252,7 @@ export class TimerDispatcher {
     const results =
       writes.length === 0
         ? null
-        : await writeTransaction(this.#options, this.#log, {
+        : await writeTransaction(this.#context, this.#log, {
             publisher,
             writes: writes.map((write) => ({
               ...write,
@@ -299,8 +271,8 @@ export class TimerDispatcher {
   }
 
   async #publishJobs(writes: readonly PartitionWrite[], timeoutMs: number, nowMs: number): Promise<void> {
-    const { counts } = this.#options
-    const { stored, duplicates, refused, failed } = await publishJobs(this.#options, this.#log, writes, {
+    const { counts } = this.#context
+    const { stored, duplicates, refused, failed } = await publishJobs(this.#context, this.#log, writes, {
       timeoutMs,
       timestampMs: nowMs,
     })
@@ -315,7 +287,7 @@ export class TimerDispatcher {
   }
 
   #countPublished(timers: readonly DueTimer[], nowMs: number): void {
-    const { counts, timerClock } = this.#options
+    const { counts, timerClock } = this.#context
     const publishedAtMs = timerClock.nowMs() ?? nowMs
     counts.published += timers.length
     for (const due of timers) {
@@ -331,7 +303,7 @@ export class TimerDispatcher {
    * transaction.
    */
   async #prepare(entries: readonly IndexedTimer[], nowMs: number): Promise<readonly DueTimer[]> {
-    const { environment, calculator, newestImage } = this.#options
+    const { environment, calculator, newestImage } = this.#context
     const { timers, unreadable } = await this.#log.readTimers(entries)
     for (const { entry, error } of unreadable)
       this.#block(entry, `The timer cannot be read: ${error.message}`)
@@ -339,20 +311,20 @@ export class TimerDispatcher {
       isOfDeletedUser(timer, newestImage(), environment.cpu) ? 'deleted' : 'live',
     )
     if (byUser.has('deleted'))
-      await endSchedulesOfDeletedUsers(this.#options, this.#log, byUser.get('deleted')!)
+      await endSchedulesOfDeletedUsers(this.#context, this.#log, byUser.get('deleted')!)
     const live = byUser.get('live') ?? []
     const { ready, tooLate, blocked } = await planSuccessors(live, nowMs, calculator, environment.cpu)
     for (const { timer, reason } of blocked) this.#block(timer.entry, reason)
     const skipped = tooLate.filter(({ entry }) => this.#log.mayPublish(entry))
     const isCancelled = ({ timer }: DueTimer): boolean => timer.job?.state === 'cancelled'
-    await endTimers(this.#options, this.#log, [...skipped, ...ready.filter(isCancelled)], nowMs)
+    await endTimers(this.#context, this.#log, [...skipped, ...ready.filter(isCancelled)], nowMs)
     for (const due of skipped) this.#countSkipped(due)
     return ready.filter((due) => !isCancelled(due))
   }
 
   #countSkipped({ entry, timer, skippedCount = 0 }: DueTimer): void {
     if (skippedCount === 0) return
-    const { environment, counts, newestImage } = this.#options
+    const { environment, counts, newestImage } = this.#context
     counts.skippedRuns += skippedCount
     this.#warnings.warn('schedule-runs-skipped', {
       topic: newestImage().topics.get(entry.topicId)?.name,
@@ -385,7 +357,7 @@ export class TimerDispatcher {
     )
     return {
       ...toTargetTopic(topic),
-      stickyPartition: this.#options.environment.random.below(topic.partitions.length),
+      stickyPartition: this.#context.environment.random.below(topic.partitions.length),
       unavailableReason(partition) {
         if (!reasons.has(partition)) reasons.set(partition, unavailableReason(topic, partition))
         return reasons.get(partition)!
@@ -395,7 +367,7 @@ export class TimerDispatcher {
 
   #onWritten({ topicId, partition, timers, error }: WriteResult, ownPublisher: number | null): void {
     if (error === null) return
-    const name = this.#options.newestImage().topics.get(topicId)?.name ?? topicId
+    const name = this.#context.newestImage().topics.get(topicId)?.name ?? topicId
     const reason = `Partition ${partition} of ${name} did not take the records: ${error.message}`
     for (const { entry } of timers) this.#block(entry, reason)
     const target = this.#troubledTarget(topicId)
@@ -405,7 +377,7 @@ export class TimerDispatcher {
 
   #block(entry: IndexedTimer, reason: string): void {
     const { topicId } = entry
-    const { environment, newestImage } = this.#options
+    const { environment, newestImage } = this.#context
     const table = this.#log.index.tables.get(topicId)
     if (table?.get(entry)?.offset === entry.offset) table.flag(entry, BLOCKED, true)
     const target = this.#troubledTarget(topicId)
@@ -426,7 +398,7 @@ export class TimerDispatcher {
 
   /** Unblocks the timers of each target whose backoff has ended, and forgets the targets that are healthy again. */
   #retryBlocked(): void {
-    const { environment, newestImage } = this.#options
+    const { environment, newestImage } = this.#context
     const nowMs = environment.clock.monotonicMs()
     for (const [topicId, target] of this.#troubled) {
       const { backoff, topic, stuckPublisher } = target
@@ -453,7 +425,7 @@ export class TimerDispatcher {
 
   /** Call when nothing can be published, and no target is the cause. That is normal during a failover, so it is logged only if it lasts. */
   #stall(reason: string): void {
-    const nowMs = this.#options.environment.clock.monotonicMs()
+    const nowMs = this.#context.environment.clock.monotonicMs()
     this.#stalledSinceMs ??= nowMs
     if (nowMs - this.#stalledSinceMs >= STALLED_WARN_AFTER_MS)
       this.#warnings.warn('timers-stalled', { partition: this.#log.role.partition, reason })

@@ -12,8 +12,7 @@ import type { LeaderAppendResult } from '../../io/storage/partition-log/partitio
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, TopicId } from '../../model/ids.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
-import { whenOffsetCommitted } from '../coordinator-runtime/shard-writer.ts'
+import { type ShardLoader, whenOffsetCommitted } from '../coordinator-runtime/shard-loader.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 
 /** Small batches that follow each other are read together. */

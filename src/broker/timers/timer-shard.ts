@@ -22,19 +22,12 @@ import type { TransactionMarker } from '../../model/transactions/transaction.ts'
 import type { Shard } from '../coordinator-runtime/coordinator-shards.ts'
 import type { Replay, ShardLoader } from '../coordinator-runtime/shard-loader.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
-import { applyJobTimerUpdates, type JobTimersResponse, type JobTimersUpdate } from './job-timer-updates.ts'
-import { endKeyTimers, type KeyTimersRequest, type KeyTimersResponse } from './key-timers.ts'
-import {
-  cancelTimerInLog,
-  type TimerCancellation,
-  type TimerCancellationResponse,
-} from './timer-cancellation.ts'
-import { TimerDispatcher, type TimerDispatcherOptions } from './timer-dispatcher.ts'
+import type { TimerContext } from './timer-context.ts'
+import { TimerDispatcher } from './timer-dispatcher.ts'
 import { TimerLog } from './timer-log.ts'
 import { TimerUpkeep } from './timer-upkeep.ts'
-import { TimerWriter, type TimerWriterOptions } from './timer-writer.ts'
+import { TimerWriter } from './timer-writer.ts'
 
-export type TimerShardOptions = TimerDispatcherOptions & TimerWriterOptions
 export type TargetCount = ResponseOf<typeof countTimers>['targets'][number]
 
 interface Loaded {
@@ -46,7 +39,7 @@ interface Loaded {
 export class TimerShard implements Shard {
   readonly writer: TimerWriter
   readonly role: LeaderRole
-  readonly #options: TimerShardOptions
+  readonly #context: TimerContext
   readonly #loader: ShardLoader
   readonly #reload: () => void
   /** Only transaction markers are appended during the load. They are applied after it, which is harmless if the load has read them too. */
@@ -54,12 +47,17 @@ export class TimerShard implements Shard {
   #loaded: Loaded | null = null
 
   /** @param reload called when a write fails: the index then has records that the log lacks, and their offsets are used again. */
-  constructor(options: TimerShardOptions, loader: ShardLoader, reload: () => void) {
+  constructor(context: TimerContext, loader: ShardLoader, reload: () => void) {
     this.#reload = reload
-    this.#options = options
+    this.#context = context
     this.#loader = loader
     this.role = loader.role
-    this.writer = new TimerWriter(options, loader)
+    this.writer = new TimerWriter(context, loader)
+  }
+
+  /** The shard must be loaded. */
+  get log(): TimerLog {
+    return this.#loaded!.log
   }
 
   get sizeBytes(): number {
@@ -67,7 +65,7 @@ export class TimerShard implements Shard {
   }
 
   async load(): Promise<void> {
-    const { cpu, random } = this.#options.environment
+    const { cpu, random } = this.#context.environment
     const seed = (): [number, number] => [random.u32() | 0, random.u32() | 0]
     const newReplay = (): Replay & { readonly index: TimerIndex } => {
       const index = new TimerIndex(cpu, [seed(), seed(), seed()])
@@ -94,7 +92,7 @@ export class TimerShard implements Shard {
   count(): TargetCount[] {
     if (this.#loaded === null) return []
     const { log, dispatcher } = this.#loaded
-    const { topics } = this.#options.newestImage()
+    const { topics } = this.#context.newestImage()
     const counts = [...log.index.tables].flatMap(
       ([topicId, { size, cancelledCount, blockedCount, firstDueMs }]) => {
         const topic = topics.get(topicId)?.name
@@ -122,9 +120,9 @@ export class TimerShard implements Shard {
     request: RequestOf<typeof listTimers>,
     mayRead: (topic: string) => boolean,
   ): Promise<ResponseOf<typeof listTimers>> {
-    const { cpu } = this.#options.environment
+    const { cpu } = this.#context.environment
     const { log } = this.#loaded!
-    const { topics } = this.#options.newestImage()
+    const { topics } = this.#context.newestImage()
     const topicIds = [...log.index.tables.keys()].filter((topicId) => {
       const name = topics.get(topicId)?.name
       return name !== undefined && name === (request.topic ?? name) && mayRead(name)
@@ -138,7 +136,7 @@ export class TimerShard implements Shard {
     if (unreadable.length > 0) throw new VltavaError('STORAGE_ERROR', unreadable[0]!.error.message)
     const last = count < entries.length ? entries[count - 1]! : null
     const listed = timers
-      .filter(({ timer }) => !isOfDeletedUser(timer, this.#options.newestImage(), cpu))
+      .filter(({ timer }) => !isOfDeletedUser(timer, this.#context.newestImage(), cpu))
       .map(({ entry, timer }) => ({
         topic: topics.get(entry.topicId)!.name,
         id: cpu.decodeUtf8(idOf(timer)),
@@ -157,27 +155,12 @@ export class TimerShard implements Shard {
     }
   }
 
-  /** The shard must be loaded. */
-  updateJobTimers(update: JobTimersUpdate): Promise<JobTimersResponse> {
-    return applyJobTimerUpdates(this.#options, { log: this.#loaded!.log, writer: this.writer }, update)
-  }
-
-  /** The shard must be loaded. */
-  cancel(request: TimerCancellation): Promise<TimerCancellationResponse> {
-    return cancelTimerInLog(this.#options, this.#loaded!.log, request)
-  }
-
-  /** The shard must be loaded. */
-  eraseTimers(request: KeyTimersRequest): Promise<KeyTimersResponse> {
-    return endKeyTimers(this.#options, this.#loaded!.log, request)
-  }
-
   /**
    * Stores the timers of a topic that a restore is about to create. Once the topic exists, a late request could bring back a timer that was
    * published or cancelled, so it is refused. The shard must be loaded.
    */
   restoreTimers(topicId: TopicId, payload: Uint8Array): Promise<void> {
-    const { topics, restores } = this.#options.newestImage()
+    const { topics, restores } = this.#context.newestImage()
     if (topics.has(topicId) || !isBeingCreated(restores, topicId))
       throw new VltavaError(
         'UNKNOWN_TOPIC_ID',
@@ -210,7 +193,7 @@ export class TimerShard implements Shard {
     { id, after, limit, schedulesOnly }: RequestOf<typeof listTimers>,
   ): readonly IndexedTimer[] {
     const selection = new TimerSelection({ limit: limit + 1, after })
-    const encodedId = id === null ? null : this.#options.environment.cpu.encodeUtf8(id)
+    const encodedId = id === null ? null : this.#context.environment.cpu.encodeUtf8(id)
     for (const topicId of topicIds) {
       const table = schedulesOnly ? index.schedules.get(topicId)?.timers : index.tables.get(topicId)
       if (table === undefined) continue
@@ -229,13 +212,13 @@ export class TimerShard implements Shard {
 
   #install(index: TimerIndex): void {
     index.endOffset = Math.max(index.endOffset, this.role.log.logEndOffset)
-    const log = new TimerLog(this.#options.environment, this.#loader, index, (written, readyMs) => {
+    const log = new TimerLog(this.#context.environment, this.#loader, index, (written, readyMs) => {
       written.catch(this.#reload)
       dispatcher.wake(readyMs)
       this.#wakeUpkeepIfNeeded()
     })
-    const dispatcher = new TimerDispatcher(this.#options, log)
-    this.#loaded = { log, dispatcher, upkeep: new TimerUpkeep(this.#options, log) }
+    const dispatcher = new TimerDispatcher(this.#context, log)
+    this.#loaded = { log, dispatcher, upkeep: new TimerUpkeep(this.#context, log) }
     for (const { marker, endOffset } of this.#markersDuringLoad.splice(0))
       this.#applyMarker(marker, endOffset)
     dispatcher.start()

@@ -6,6 +6,7 @@
 //
 // A record that creates or replaces a schedule is an upsert. A batch with upserts is converted twice: once to find and check them, and
 // again once the times of their first runs are computed.
+
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
@@ -28,15 +29,13 @@ import {
   TIMER_TARGETS_PER_PARTITION_MAX,
   TIMER_UNCOMMITTED_MAX,
 } from '../../model/limits.ts'
-import type { MemoryUse } from '../../model/memory-budgets.ts'
 import { SCHEDULES_PER_BATCH_MAX } from '../../model/timers/schedule.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
-import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { ConverterAppend } from '../requests/produce-handler.ts'
-import { type FirstRuns, planFirstRuns, type ScheduleUpsertOptions } from './schedule-upserts.ts'
-import { toTargetTopic } from './target-topics.ts'
+import { type FirstRuns, planFirstRuns } from './schedule-calculator.ts'
+import { type TimerContext, toTargetTopic } from './timer-context.ts'
 import type { TimerLog } from './timer-log.ts'
 
 // Each wait counts from the arrival of the batch, so the waits of batches that stand in line do not add up.
@@ -55,12 +54,8 @@ interface TimerAppend extends ConverterAppend {
   readonly userStamp: UserStamp | null
 }
 
-export interface TimerWriterOptions extends FeatureContext, ScheduleUpsertOptions {
-  readonly memory: () => MemoryUse
-}
-
 export class TimerWriter {
-  readonly #options: TimerWriterOptions
+  readonly #context: TimerContext
   readonly #loader: ShardLoader
   readonly #waits: TaskScope
   readonly #warnings: RateLimitedLog
@@ -68,11 +63,11 @@ export class TimerWriter {
   /** Settles after the last batch that is waiting; null if none is. */
   #queue: Promise<unknown> | null = null
 
-  constructor(options: TimerWriterOptions, loader: ShardLoader) {
-    this.#options = options
+  constructor(context: TimerContext, loader: ShardLoader) {
+    this.#context = context
     this.#loader = loader
     this.#waits = loader.tasks.child()
-    this.#warnings = new RateLimitedLog(options.environment)
+    this.#warnings = new RateLimitedLog(context.environment)
   }
 
   start(log: TimerLog): void {
@@ -86,7 +81,7 @@ export class TimerWriter {
   }
 
   append(produced: ConverterAppend): LeaderAppendResult | Promise<LeaderAppendResult> {
-    const { environment, timerClock, image, newestImage } = this.#options
+    const { environment, timerClock, image, newestImage } = this.#context
     // Stamp the batch on arrival, because its user may be deleted while it waits.
     const userStamp =
       userStampOf(produced.principal, image()) ?? userStampOf(produced.principal, newestImage())
@@ -110,7 +105,7 @@ export class TimerWriter {
   }
 
   async #appendLater(append: TimerAppend, arrivedAtMs: number): Promise<LeaderAppendResult> {
-    const { environment, timerClock, registry } = this.#options
+    const { environment, timerClock, registry } = this.#context
     await this.#waitUntil(() => this.#log !== null, arrivedAtMs + LOAD_WAIT_MAX_MS)
     const refreshed = timerClock.refresh()
     const clockWaitMs = arrivedAtMs + CLOCK_WAIT_MAX_MS - environment.clock.monotonicMs()
@@ -147,13 +142,18 @@ export class TimerWriter {
           'NOT_ENOUGH_REPLICAS',
           'A schedule cannot be replaced while one of its runs is being published. Try again.',
         )
-      const firstRuns = await planFirstRuns(this.#options, log.index, upserts)
+      const firstRuns = await planFirstRuns(
+        this.#context.calculator,
+        this.#context.timerClock.scheduleStartMs(),
+        log.index,
+        upserts,
+      )
       return this.#tryAppend(append, false, firstRuns) as LeaderAppendResult
     })
   }
 
   async #waitUntil(isDone: () => boolean, deadlineMs: number): Promise<void> {
-    const { clock } = this.#options.environment
+    const { clock } = this.#context.environment
     while (!isDone() && !this.#waits.isStopped && clock.monotonicMs() < deadlineMs)
       await this.#waits.sleep(Math.ceil(deadlineMs - clock.monotonicMs()))
   }
@@ -198,7 +198,7 @@ export class TimerWriter {
     decompressed: Uint8Array | undefined,
     { needs, firstRuns }: { readonly needs: Needs; readonly firstRuns: FirstRuns | undefined },
   ): Uint8Array {
-    const { environment, registry, timerClock } = this.#options
+    const { environment, registry, timerClock } = this.#context
     const { topics, topicIds } = registry.appliedImage
     if (
       isTransactional(batches, 0) &&
@@ -246,7 +246,7 @@ export class TimerWriter {
    * load, and can always be replaced or cancelled.
    */
   admission(index: TimerIndex): IntakeContext['shortageFor'] {
-    const { usedBytes, limitBytes } = this.#options.memory()
+    const { usedBytes, limitBytes } = this.#context.memory()
     const newTargets = new Set<TopicId>()
     return (topicId, id, isSchedule) => {
       if (

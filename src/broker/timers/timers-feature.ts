@@ -1,54 +1,27 @@
-import { countTimers, listTimers, prepareTimers } from '../../formats/protocol/timers/timers.ts'
+// Makes the timer coordinator a feature of the broker: the handlers of its requests, and its problems.
+
+import { eraseTimers } from '../../formats/protocol/keys/erase-timers.ts'
+import { updateJobTimers } from '../../formats/protocol/timers/job-timers.ts'
+import {
+  cancelPendingTimer,
+  countTimers,
+  listTimers,
+  prepareTimers,
+} from '../../formats/protocol/timers/timers.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
-import { perRequest, policy, throwIfDenied } from '../../security/acl/native-policy.ts'
-import type { BrokerFeature, FeatureContext } from '../feature/broker-feature.ts'
-import { TimerCoordinator, type TimerCoordinatorOptions } from './timer-coordinator.ts'
+import {
+  type AuthorizingRouter,
+  perRequest,
+  policy,
+  throwIfDenied,
+} from '../../security/acl/native-policy.ts'
+import type { BrokerFeature } from '../feature/broker-feature.ts'
+import type { TimerCoordinator } from './timer-coordinator.ts'
 
-export function timersFeature(
-  context: FeatureContext,
-  parts: Pick<TimerCoordinatorOptions, 'transactions' | 'verifier' | 'voterClockReader'>,
-): BrokerFeature & { readonly timers: TimerCoordinator } {
-  const timers = new TimerCoordinator({ ...context, ...parts })
+export function timersFeature(timers: TimerCoordinator): BrokerFeature {
   return {
-    timers,
-    addHandlers(router) {
-      // The permissions on a timer are those on its target topic: `write` schedules, replaces and cancels it, `read` lists it, and
-      // `describe` counts it.
-      router.handle(
-        prepareTimers,
-        perRequest(ACTIONS.prepareTimers, () => TIMERS_TOPIC),
-        async () => ({ body: await timers.prepare() }),
-      )
-      // A page cannot be filtered afterwards, because its cursor would reveal the due time of a hidden timer.
-      router.handle(
-        listTimers,
-        policy(ACTIONS.readTopic, ({ body, check, serve }) => {
-          if (body.topic !== null) throwIfDenied(check(body.topic))
-          return serve()
-        }),
-        async ({ body }, permissions) => {
-          // Whoever may delete a user sees all the schedules that would end with it.
-          const seesAll = body.principal !== undefined && permissions.may('alter', 'cluster')
-          return {
-            body: await timers.list(body, (topic) => seesAll || permissions.may('read', 'topic', topic)),
-          }
-        },
-      )
-      router.handle(
-        countTimers,
-        policy(ACTIONS.anyone, async ({ permissions, serve }) => {
-          const targets = (await serve()).body.targets
-            .filter(({ topic }) => permissions.mayDescribe(topic))
-            // The reason may name a timer.
-            .map((target) =>
-              permissions.may('read', 'topic', target.topic) ? target : { ...target, blockedReason: null },
-            )
-          return { body: { targets } }
-        }),
-        async ({ body }) => ({ body: await timers.count(body) }),
-      )
-    },
+    addHandlers: (router) => addTimerHandlers(router, timers),
     onImage: () => timers.onMetadataImageApplied(),
     memory: () => ({ timers: timers.memory }),
     *problems() {
@@ -63,4 +36,55 @@ export function timersFeature(
       }
     },
   }
+}
+
+function addTimerHandlers(router: AuthorizingRouter, timers: TimerCoordinator): void {
+  // The permissions on a timer are those on its target topic: `write` schedules, replaces and cancels it, `read` lists it, and
+  // `describe` counts it.
+  router.handle(
+    prepareTimers,
+    perRequest(ACTIONS.prepareTimers, () => TIMERS_TOPIC),
+    async () => ({ body: await timers.prepare() }),
+  )
+  // A page cannot be filtered afterwards, because its cursor would reveal the due time of a hidden timer.
+  router.handle(
+    listTimers,
+    policy(ACTIONS.readTopic, ({ body, check, serve }) => {
+      if (body.topic !== null) throwIfDenied(check(body.topic))
+      return serve()
+    }),
+    async ({ body }, permissions) => {
+      // Whoever may delete a user sees all the schedules that would end with it.
+      const seesAll = body.principal !== undefined && permissions.may('alter', 'cluster')
+      return {
+        body: await timers.list(body, (topic) => seesAll || permissions.may('read', 'topic', topic)),
+      }
+    },
+  )
+  router.handle(
+    countTimers,
+    policy(ACTIONS.anyone, async ({ permissions, serve }) => {
+      const targets = (await serve()).body.targets
+        .filter(({ topic }) => permissions.mayDescribe(topic))
+        // The reason may name a timer.
+        .map((target) =>
+          permissions.may('read', 'topic', target.topic) ? target : { ...target, blockedReason: null },
+        )
+      return { body: { targets } }
+    }),
+    async ({ body }) => ({ body: await timers.count(body) }),
+  )
+  router.handle(
+    cancelPendingTimer,
+    policy(ACTIONS.produce, ({ body: { topic }, check, permissions, serve }) => {
+      // The outcome reveals whether the timer exists, as a listing does.
+      throwIfDenied(check(topic) ?? check(TIMERS_TOPIC) ?? ACTIONS.readTopic.check(permissions, topic))
+      return serve()
+    }),
+    async ({ body }) => ({ body: await timers.cancel(body) }),
+  )
+  router.handle(updateJobTimers, async ({ body, payload }) => ({
+    body: await timers.updateJobTimers(body, payload),
+  }))
+  router.handle(eraseTimers, async ({ body }) => ({ body: await timers.eraseTimers(body) }))
 }

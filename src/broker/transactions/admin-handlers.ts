@@ -23,31 +23,28 @@ import type { Permissions } from '../../security/acl/permissions.ts'
 import {
   abortHangingTransaction,
   findHangingTransactions,
-  type HangingOptions,
+  identifyInCluster,
+  identifyLocally,
+  statePartitionsIn,
+  type TransactionAdminContext,
 } from './hanging-transactions.ts'
-import type { TransactionCoordinator } from './transaction-coordinator.ts'
-import { identifyInCluster, identifyLocally, statePartitionsIn } from './transaction-lookup.ts'
 
 /** A listing yields to the event loop after this many ids. */
 const IDS_PER_TURN = 10_000
-
-interface TransactionAdminOptions extends HangingOptions {
-  readonly transactions: TransactionCoordinator
-}
 
 type ListResponse = ResponseOf<typeof listTransactions>
 
 export function addTransactionAdminHandlers(
   router: AuthorizingRouter,
-  options: TransactionAdminOptions,
+  context: TransactionAdminContext,
 ): void {
-  const { transactions, environment } = options
+  const { transactions, environment } = context
   router.handle(
     listTransactions,
     // The handlers filter these lists before they apply the limit, or hidden entries would crowd out the others.
     perRequest(ACTIONS.anyone),
     async ({ body }, permissions) => ({
-      body: await listLocalTransactions(options, body, permissions),
+      body: await listLocalTransactions(context, body, permissions),
     }),
   )
   router.handle(
@@ -83,7 +80,7 @@ export function addTransactionAdminHandlers(
     async ({ body: { target } }) => {
       const aborted =
         target.type === 'hanging'
-          ? await abortHangingTransaction(options, target)
+          ? await abortHangingTransaction(context, target)
           : await transactions.abort(target.transactionalId, target.type === 'exact' ? target : null)
       return { body: { aborted } }
     },
@@ -93,7 +90,7 @@ export function addTransactionAdminHandlers(
     // The handlers filter these lists before they apply the limit, or hidden entries would crowd out the others.
     perRequest(ACTIONS.anyone),
     async (_call, permissions) => ({
-      body: await findHangingTransactions(options, (topic) => permissions.mayDescribe(topic)),
+      body: await findHangingTransactions(context, (topic) => permissions.mayDescribe(topic)),
     }),
   )
   router.handle(
@@ -109,8 +106,8 @@ export function addTransactionAdminHandlers(
     async ({ body: { transactions: wanted, statePartitions } }) => ({
       body:
         statePartitions === null
-          ? await identifyInCluster(options, wanted)
-          : { transactionalIds: identifyLocally(options, wanted, statePartitions) },
+          ? await identifyInCluster(context, wanted)
+          : { transactionalIds: identifyLocally(context, wanted, statePartitions) },
     }),
   )
 }
@@ -120,15 +117,15 @@ export function addTransactionAdminHandlers(
  * first ones in that order while it scans, so that its memory does not grow with the number of ids.
  */
 async function listLocalTransactions(
-  options: TransactionAdminOptions,
+  context: TransactionAdminContext,
   { all, prefix, after, limit }: RequestOf<typeof listTransactions>,
   permissions: Permissions,
 ): Promise<ListResponse> {
   const isVisible = (id: string): boolean => permissions.may('describe', 'transactional-id', id)
-  const { transactions } = options
-  const { clock } = options.environment
+  const { transactions } = context
+  const { clock } = context.environment
   const statePartitions = transactions.loadedPartitions()
-  const statePartitionCount = statePartitionsIn(options.image()).length
+  const statePartitionCount = statePartitionsIn(context.image()).length
   const compare = (a: TransactionView, b: TransactionView): number =>
     (all ? 0 : a.startedAtMs - b.startedAtMs) || (a.transactionalId < b.transactionalId ? -1 : 1)
   const kept: TransactionView[] = []

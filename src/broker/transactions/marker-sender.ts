@@ -2,19 +2,20 @@
 // transaction in one partition, to the current leader of each of the transaction's partitions, and retries until the marker is committed.
 
 import { ADAPTIVE_TIMEOUT_MAX_MS, AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
+import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Task, TaskScope } from '../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { TransactionMetadata, TransactionPartition } from '../../core/transactions/transactional-id.ts'
 import { fromWireError, type WireError } from '../../formats/protocol/error-schema.ts'
 import { writeMarkers } from '../../formats/protocol/transactions/peer-apis.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { NodeId } from '../../model/ids.ts'
+import { type NodeId, type PartitionKey, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { PeerRequestBatcher, RESPONSE_GRACE_MS } from '../cluster/peers.ts'
 import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
-import type { MarkerGate } from './marker-gate.ts'
 import type { MarkerRequest } from './marker-writer.ts'
 
 const TASK: Task<VltavaError> = {
@@ -26,16 +27,12 @@ const TIMEOUT: Backoff = { baseMs: 1_000, maxMs: ADAPTIVE_TIMEOUT_MAX_MS }
 /** A delayed marker is logged only after this long, which is more than an ordinary failover takes. */
 const WARN_AFTER_MS = 10_000
 
-type MarkerSenderOptions = Omit<FeatureContext, 'settings'>
-
-type Leadership = Pick<ShardLoader, 'hasEnded' | 'role'>
-
 interface MarkerAttempt extends MarkerRequest {
   readonly timeoutMs: number
 }
 
 export class MarkerSender {
-  readonly #options: MarkerSenderOptions
+  readonly #context: FeatureContext
   readonly #batcher = new PeerRequestBatcher<MarkerAttempt, WireError | null>({
     send: (brokerId, markers) => this.#request(brokerId, markers),
   })
@@ -45,21 +42,17 @@ export class MarkerSender {
   readonly #timeouts = new Map<NodeId, AdaptiveTimeout>()
   #nextSequence = 0
 
-  constructor(options: MarkerSenderOptions) {
-    this.#options = options
-    this.#tasks = options.tasks.child()
-    this.#warnings = new RateLimitedLog(options.environment)
+  constructor(context: FeatureContext) {
+    this.#context = context
+    this.#tasks = context.tasks.child()
+    this.#warnings = new RateLimitedLog(context.environment)
   }
 
   /**
    * Resolves when every partition has its marker, or when the coordinator's leadership has ended.
    * @param gate is told which partitions still lack their marker, because a cut must wait for those
    */
-  async send(
-    prepared: TransactionMetadata,
-    leadership: Leadership,
-    gate: Pick<MarkerGate, 'awaits'>,
-  ): Promise<void> {
+  async send(prepared: TransactionMetadata, leadership: ShardLoader, gate: MarkerGate): Promise<void> {
     const unmarked = new Set(prepared.partitions)
     gate.awaits(prepared, unmarked)
     await Promise.all(
@@ -79,9 +72,9 @@ export class MarkerSender {
   async #sendUntilCommitted(
     { transactionalId, producerId, producerEpoch, state, version }: TransactionMetadata,
     target: TransactionPartition,
-    leadership: Leadership,
+    leadership: ShardLoader,
   ): Promise<void> {
-    const { environment, newestImage } = this.#options
+    const { environment, newestImage } = this.#context
     const { topic, topicId, partition } = target
     const { partition: coordinatorPartition, leaderEpoch: coordinatorEpoch } = leadership.role
     const commit = state === 'prepare-commit'
@@ -135,11 +128,122 @@ export class MarkerSender {
     brokerId: NodeId,
     markers: readonly MarkerAttempt[],
   ): Promise<readonly (WireError | null)[]> {
-    const brokerEpoch = this.#options.brokerEpoch()
+    const brokerEpoch = this.#context.brokerEpoch()
     if (brokerEpoch === null) throw new VltavaError('BROKER_FENCED')
     const timeoutMs = Math.max(...markers.map((marker) => marker.timeoutMs))
     const request = { brokerEpoch, sequence: this.#nextSequence++, timeoutMs, markers }
     const timeout = { timeoutMs: timeoutMs + RESPONSE_GRACE_MS }
-    return (await this.#options.peers.toBroker(brokerId, writeMarkers, request, timeout)).body.errors
+    return (await this.#context.peers.toBroker(brokerId, writeMarkers, request, timeout)).body.errors
   }
+}
+
+interface Hold {
+  readonly holdId: string
+  readonly lease: Timer
+  /** Resolves to true once the earlier decisions have all their markers; to false if the hold ends first. */
+  readonly drained: Deferred<boolean>
+  readonly released: Deferred<void>
+  /** The decisions that have entered during the hold. This broker writes their markers only when the hold has ended. */
+  readonly waiting: object[]
+  readonly omitted: ReadonlySet<PartitionKey>
+}
+
+/**
+ * A cut, for a backup or a standby, must not split a transaction. So during the cut every coordinator starts a hold: the markers of new
+ * decisions (commits and aborts) wait, and those of earlier decisions are finished. While every coordinator holds, each transaction has all
+ * of its markers or none. A hold ends by itself after a time limit, its lease.
+ */
+export class MarkerGate {
+  readonly #clock: Clock
+  #hold: Hold | null = null
+  /** The decisions that may have some of their markers. */
+  readonly #inFlight = new Set<object>()
+  /** The decisions that were still in flight when a hold expired. Until they end, another hold would stop all transactions in vain. */
+  readonly #stuck = new Set<object>()
+  /** For each decision, the partitions that still lack its marker. A decision that `awaits` has not reported yet counts as lacking all. */
+  readonly #unmarked = new Map<object, ReadonlySet<TopicPartition>>()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** null unless markers are held. */
+  get whenReleased(): Promise<void> | null {
+    return this.#hold?.released.promise ?? null
+  }
+
+  /** Call as soon as a decision is made or loaded. Await the result before its first marker, and before `leave`. */
+  enter(decision: object): Promise<void> | null {
+    if (this.#hold === null) this.#inFlight.add(decision)
+    else this.#hold.waiting.push(decision)
+    return this.whenReleased
+  }
+
+  /** Reports the partitions that still lack the marker of a decision that is safely stored. */
+  awaits(decision: object, unmarked: ReadonlySet<TopicPartition>): void {
+    this.#unmarked.set(decision, unmarked)
+    this.#checkDrained()
+  }
+
+  /** Call when no more markers of the decision will be written. */
+  leave(decision: object): void {
+    this.#inFlight.delete(decision)
+    this.#stuck.delete(decision)
+    this.#unmarked.delete(decision)
+    this.#checkDrained()
+  }
+
+  /**
+   * Resolves once the earlier decisions have all their markers. Holds never overlap, so one lease bounds a transaction's delay.
+   * @param omitted the partitions that the backup leaves out, and whose markers it does not wait for
+   */
+  async hold(holdId: string, leaseMs: number, omitted: ReadonlySet<PartitionKey> = new Set()): Promise<void> {
+    if (this.#hold !== null) throw new VltavaError('SERVER_BUSY', 'Markers are already held for another cut.')
+    if (this.#lacksMarkers(this.#stuck, omitted)) throw markersPendingError()
+    const lease = this.#clock.setTimer(leaseMs, () => {
+      for (const decision of this.#inFlight) this.#stuck.add(decision)
+      this.release(holdId)
+    })
+    const drained = deferred<boolean>()
+    this.#hold = { holdId, lease, drained, released: deferred(), waiting: [], omitted }
+    if (this.#lacksMarkers(this.#inFlight, omitted) && !(await drained.promise)) throw markersPendingError()
+  }
+
+  /** Returns whether the hold lasted until now. */
+  release(holdId: string): boolean {
+    const hold = this.#hold
+    if (hold?.holdId !== holdId) return false
+    this.#hold = null
+    for (const decision of hold.waiting) this.#inFlight.add(decision)
+    hold.lease.cancel()
+    hold.drained.resolve(false)
+    hold.released.resolve()
+    return true
+  }
+
+  stop(): void {
+    if (this.#hold !== null) this.release(this.#hold.holdId)
+  }
+
+  #checkDrained(): void {
+    const hold = this.#hold
+    if (hold !== null && !this.#lacksMarkers(this.#inFlight, hold.omitted)) hold.drained.resolve(true)
+  }
+
+  #lacksMarkers(decisions: ReadonlySet<object>, omitted: ReadonlySet<PartitionKey>): boolean {
+    for (const decision of decisions) {
+      const unmarked = this.#unmarked.get(decision)
+      if (unmarked === undefined) return true
+      for (const { topicId, partition } of unmarked)
+        if (!omitted.has(partitionKey(topicId, partition))) return true
+    }
+    return false
+  }
+}
+
+function markersPendingError(): VltavaError {
+  return new VltavaError(
+    'CONCURRENT_TRANSACTIONS',
+    'A transaction is still waiting for its markers. `vltava transaction list` shows it.',
+  )
 }

@@ -15,7 +15,7 @@ import type { NodeId, TopicPartition } from '../../model/ids.ts'
 import type { TransactionMarker, TransactionVersion } from '../../model/transactions/transaction.ts'
 import { findCoordinatorTopic, TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import { toPartitionError } from '../common/partition-error.ts'
-import { whenOffsetCommitted } from '../coordinator-runtime/shard-writer.ts'
+import { whenOffsetCommitted } from '../coordinator-runtime/shard-loader.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { GroupCoordinator } from '../groups/group-coordinator.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
@@ -23,18 +23,23 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 type Request = RequestOf<typeof writeMarkers>
 export type MarkerRequest = Request['markers'][number]
 
-export interface MarkerWriterOptions extends Omit<FeatureContext, 'settings'> {
-  readonly groups: Pick<GroupCoordinator, 'writeMarker'>
-  /** Called right after a marker was appended to a partition that clients write to. */
-  readonly onAppended: (role: LeaderRole, marker: TransactionMarker, appended: LeaderAppendResult) => void
-}
+/** Called right after a marker was appended to a partition that clients write to. */
+export type MarkerListener = (
+  role: LeaderRole,
+  marker: TransactionMarker,
+  appended: LeaderAppendResult,
+) => void
 
 export class MarkerWriter {
-  readonly #options: MarkerWriterOptions
+  readonly #context: FeatureContext
+  readonly #groups: GroupCoordinator
+  readonly #onAppended: MarkerListener
   readonly #latestRequestBySender = new Map<NodeId, Pick<Request, 'brokerEpoch' | 'sequence'>>()
 
-  constructor(options: MarkerWriterOptions) {
-    this.#options = options
+  constructor(context: FeatureContext, groups: GroupCoordinator, onAppended: MarkerListener) {
+    this.#context = context
+    this.#groups = groups
+    this.#onAppended = onAppended
   }
 
   async handle(request: Request, senderId: NodeId): Promise<ResponseOf<typeof writeMarkers>> {
@@ -50,28 +55,28 @@ export class MarkerWriter {
         outcomes.set(marker, thrown)
       }
     })
-    await settledWithin(this.#options.environment.clock, writes, request.timeoutMs)
+    await settledWithin(this.#context.environment.clock, writes, request.timeoutMs)
     return { errors: request.markers.map((marker) => toMarkerError(outcomes.get(marker))) }
   }
 
   /** Resolves once the marker is committed. It has no timeout, but rejects when the leadership ends. */
   async write(target: TopicPartition, marker: TransactionMarker, version: TransactionVersion): Promise<void> {
-    const { groups, newestImage, onAppended } = this.#options
+    const { newestImage } = this.#context
     const role = this.#requireLeader(target)
     if (role.isInternal) {
       if (target.topicId !== newestImage().topicIds.get(OFFSETS_TOPIC))
         throw new VltavaError('INVALID_TOPIC', 'The topic is internal, and takes no transactions.')
-      return await groups.writeMarker(target.partition, marker, version)
+      return await this.#groups.writeMarker(target.partition, marker, version)
     }
     const appended = role.appendMarker(marker, version)
-    onAppended(role, marker, appended)
+    this.#onAppended(role, marker, appended)
     await appended.written
     if (!(await whenOffsetCommitted(role, appended.endOffset)))
       throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
   }
 
   #requireLeader({ topicId, partition }: TopicPartition): LeaderRole {
-    const { registry } = this.#options
+    const { registry } = this.#context
     return registry.require(registry.keyOf(topicId, partition), 'write').requireLeader()
   }
 
@@ -80,7 +85,7 @@ export class MarkerWriter {
    * with the deposed coordinator, for which the transaction is still open.
    */
   #requireCoordinator({ coordinatorPartition, coordinatorEpoch }: MarkerRequest): void {
-    const topic = findCoordinatorTopic(this.#options.newestImage(), TRANSACTION_COORDINATOR_TOPIC)
+    const topic = findCoordinatorTopic(this.#context.newestImage(), TRANSACTION_COORDINATOR_TOPIC)
     const knownEpoch = topic?.partitions[coordinatorPartition]?.leaderEpoch ?? -1
     if (coordinatorEpoch < knownEpoch) throw new VltavaError('TRANSACTION_COORDINATOR_FENCED')
     if (coordinatorEpoch > knownEpoch)

@@ -1,7 +1,8 @@
 // The transaction coordinator (docs/adr/0056-the-stored-decision-ends-a-transaction.md). For each partition of __transaction_state that
 // this broker leads, it has a shard with that partition's transactional ids in memory, and routes requests to it. It is protocol-neutral:
-// native-transactions.ts and kafka/transactions translate.
+// transactions-feature.ts and kafka/transactions translate.
 // A transaction ends when its *decision*, commit or abort, is stored. Each of its partitions then gets a *marker*, Kafka's control batch.
+
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
 import { skippedMs } from '../../base/time-skips.ts'
@@ -31,16 +32,18 @@ import {
   findCoordinatorTopic,
   TRANSACTION_COORDINATOR_TOPIC,
 } from '../cluster/coordinator-topic.ts'
-import type { TransactionSettings } from '../common/broker-environment.ts'
-import { CoordinatorFinder } from '../coordinator-runtime/coordinator-finder.ts'
-import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
+import { CoordinatorFinder, CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import type { VerifyRequest } from '../coordinator-runtime/transaction-verifier.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { ProducerIdAllocator } from '../requests/producer-ids.ts'
-import { MarkerGate } from './marker-gate.ts'
-import { MarkerSender } from './marker-sender.ts'
-import { TransactionMemory } from './transaction-memory.ts'
-import { type TransactionCounts, type TransactionOperation, TransactionShard } from './transaction-shard.ts'
+import { MarkerGate, MarkerSender } from './marker-sender.ts'
+import {
+  type TransactionContext,
+  type TransactionCounts,
+  TransactionMemory,
+  type TransactionOperation,
+  TransactionShard,
+} from './transaction-shard.ts'
 
 /**
  * How long a request waits for a loading shard, or for the markers of the previous transaction. An error would cost the client
@@ -48,48 +51,39 @@ import { type TransactionCounts, type TransactionOperation, TransactionShard } f
  */
 const HOLD_MAX_MS = 2_000
 
-export interface TransactionCoordinatorOptions extends Omit<FeatureContext, 'settings'> {
-  readonly settings: TransactionSettings
-  readonly producerIds: Pick<ProducerIdAllocator, 'handle'>
-}
-
 export class TransactionCoordinator {
   readonly counts: TransactionCounts = { commits: 0, aborts: 0, timeouts: 0 }
   readonly memory: TransactionMemory
-  readonly #options: TransactionCoordinatorOptions
+  readonly #context: FeatureContext
   readonly #finder: CoordinatorFinder
   readonly #shards: CoordinatorShards<TransactionShard>
   readonly #markers: MarkerSender
   readonly #gate: MarkerGate
   readonly #expiry: PeriodicTask
 
-  constructor(options: TransactionCoordinatorOptions) {
-    const { environment, tasks, settings } = options
-    this.#options = options
+  constructor(feature: FeatureContext, producerIds: ProducerIdAllocator) {
+    const { environment, tasks, settings } = feature
+    this.#context = feature
     this.memory = new TransactionMemory(environment)
-    this.#finder = new CoordinatorFinder(TRANSACTION_COORDINATOR_TOPIC, options)
-    this.#markers = new MarkerSender(options)
+    this.#finder = new CoordinatorFinder(feature, TRANSACTION_COORDINATOR_TOPIC)
+    this.#markers = new MarkerSender(feature)
     this.#gate = new MarkerGate(environment.clock)
-    this.#shards = new CoordinatorShards({
-      ...options,
-      topic: TRANSACTION_COORDINATOR_TOPIC,
-      createShard: (loader) =>
-        new TransactionShard({
-          environment,
-          settings,
-          loader,
-          markers: this.#markers,
-          gate: this.#gate,
-          memory: this.memory,
-          counts: this.counts,
-          allocateProducerId: () => this.#allocateProducerId(),
-          // A forced recovery may have lost the later epochs of the producer ids below this one, so those ids get no further epoch.
-          firstProducerId: () => options.newestImage().recovery?.firstProducerId ?? 0,
-        }),
-    })
+    const context: TransactionContext = {
+      ...feature,
+      producerIds,
+      markers: this.#markers,
+      gate: this.#gate,
+      memory: this.memory,
+      counts: this.counts,
+    }
+    this.#shards = new CoordinatorShards(
+      context,
+      TRANSACTION_COORDINATOR_TOPIC,
+      (loader) => new TransactionShard(context, loader),
+    )
     this.#expiry = tasks.every(
       { name: 'transactional-id-expiry', onError: 'fatal' },
-      () => (this.#shards.size > 0 ? settings.expirationCheckIntervalMs : NEVER),
+      () => (this.#shards.size > 0 ? settings.transactions.expirationCheckIntervalMs : NEVER),
       (run) => this.#expireIds(run),
     )
   }
@@ -100,7 +94,7 @@ export class TransactionCoordinator {
 
   /** The leader of each partition of `__transaction_state`, if they fit into a response. */
   get partitionLeaders(): readonly (NodeId | null)[] | undefined {
-    const topic = findCoordinatorTopic(this.#options.registry.appliedImage, TRANSACTION_COORDINATOR_TOPIC)
+    const topic = findCoordinatorTopic(this.#context.registry.appliedImage, TRANSACTION_COORDINATOR_TOPIC)
     if (topic === null || topic.partitions.length > PARTITIONS_PER_REQUEST_MAX) return undefined
     return topic.partitions.map(({ leader }) => leader)
   }
@@ -122,7 +116,7 @@ export class TransactionCoordinator {
 
   async initProducer(request: InitRequest): Promise<ProducerIdAndEpoch> {
     const { transactionalId, transactionTimeoutMs } = request
-    const { timeoutMaxMs } = this.#options.settings
+    const { timeoutMaxMs } = this.#context.settings.transactions
     if (transactionTimeoutMs < 1 || transactionTimeoutMs > timeoutMaxMs)
       throw new VltavaError(
         'INVALID_TRANSACTION_TIMEOUT',
@@ -258,7 +252,7 @@ export class TransactionCoordinator {
 
   /** A partition must be in this broker's metadata when it is added, so that its later absence means that it was deleted. */
   #withTopicName({ topicId, partition }: TopicPartition): TransactionPartition {
-    const topic = this.#options.registry.appliedImage.topics.get(topicId)
+    const topic = this.#context.registry.appliedImage.topics.get(topicId)
     if (topic?.partitions[partition] === undefined) throw new VltavaError('UNKNOWN_TOPIC_ID')
     if (topic.name === TRANSACTIONS_TOPIC)
       throw new VltavaError('INVALID_TOPIC', `A transaction cannot write to ${TRANSACTIONS_TOPIC}.`)
@@ -266,27 +260,15 @@ export class TransactionCoordinator {
   }
 
   #holdDeadlineMs(): number {
-    return this.#options.environment.clock.monotonicMs() + HOLD_MAX_MS
-  }
-
-  async #allocateProducerId(): Promise<number> {
-    try {
-      return (await this.#options.producerIds.handle()).producerId
-    } catch (error) {
-      if (!(error instanceof VltavaError)) throw error
-      throw new VltavaError(
-        'COORDINATOR_NOT_AVAILABLE',
-        `The coordinator got no producer id from the controller: ${error.message}`,
-      )
-    }
+    return this.#context.environment.clock.monotonicMs() + HOLD_MAX_MS
   }
 
   /** Deletes idle ids, unless the wall clock is untrusted and may have jumped forward. */
   async #expireIds(run: TaskRun): Promise<void> {
-    const { wallMs, isTrusted } = await this.#options.clockCheck.now()
+    const { wallMs, isTrusted } = await this.#context.clockCheck.now()
     if (!isTrusted) return run.skip()
     // Time that a test has skipped must not end the session of an idle producer.
-    const nowMs = wallMs - skippedMs(this.#options.environment.clock)
+    const nowMs = wallMs - skippedMs(this.#context.environment.clock)
     for (const shard of this.#shards.active()) shard.expireIds(nowMs)
   }
 }

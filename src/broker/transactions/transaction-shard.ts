@@ -4,8 +4,10 @@
 //
 // A transaction is *prepared* once its commit or abort is decided. Its markers, the batches that end it in each of its partitions, are sent
 // after that decision is replicated.
+
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import {
   decodeTransactionRecord,
   encodeTransactionRecord,
@@ -19,18 +21,20 @@ import {
   isPrepared,
   type TransactionMetadata,
   TransactionTimeouts,
+  type TransactionView,
   type Transition,
   type TransitionContext,
 } from '../../core/transactions/transactional-id.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
-import type { BrokerEnvironment, TransactionSettings } from '../common/broker-environment.ts'
-import { LatestValueReplay } from '../coordinator-runtime/latest-value-replay.ts'
-import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
+import { TRANSACTIONAL_IDS_PER_PARTITION_MAX } from '../../model/limits.ts'
+import { budgetBytes, MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'
+import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import { LatestValueReplay, type ShardLoader } from '../coordinator-runtime/shard-loader.ts'
 import { ShardWriter } from '../coordinator-runtime/shard-writer.ts'
-import type { MarkerGate } from './marker-gate.ts'
-import type { MarkerSender } from './marker-sender.ts'
-import type { TransactionMemory } from './transaction-memory.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
+import type { ProducerIdAllocator } from '../requests/producer-ids.ts'
+import type { MarkerGate, MarkerSender } from './marker-sender.ts'
 
 /** Timeouts are rounded up to a multiple of this, which bounds how often the open transactions are scanned. */
 const TIMEOUT_GRANULARITY_MS = 50
@@ -44,18 +48,14 @@ export interface TransactionCounts {
   timeouts: number
 }
 
-export interface TransactionShardOptions {
-  readonly environment: BrokerEnvironment
-  readonly settings: TransactionSettings
-  readonly loader: ShardLoader
-  readonly markers: Pick<MarkerSender, 'send'>
+/** What all shards of a broker share. */
+export interface TransactionContext extends FeatureContext {
+  readonly producerIds: ProducerIdAllocator
+  readonly markers: MarkerSender
   /** Holds back the markers of new decisions during a cut, so that the cut splits no transaction. */
-  readonly gate: Pick<MarkerGate, 'enter' | 'awaits' | 'leave'>
+  readonly gate: MarkerGate
   readonly memory: TransactionMemory
   readonly counts: TransactionCounts
-  readonly allocateProducerId: () => Promise<number>
-  /** Producer ids below this one are from before a forced recovery, and get no further epoch. Default 0. */
-  readonly firstProducerId?: () => number
 }
 
 export interface TransactionOperation {
@@ -70,7 +70,8 @@ export interface TransactionOperation {
 }
 
 export class TransactionShard {
-  readonly #options: TransactionShardOptions
+  readonly #context: TransactionContext
+  readonly #loader: ShardLoader
   readonly #writer: ShardWriter<TransactionRecord>
   readonly #transactions = new Map<string, TransactionMetadata>()
   readonly #openTransactions = new Map<string, TransactionMetadata>()
@@ -79,18 +80,15 @@ export class TransactionShard {
   readonly #timeouts = new TransactionTimeouts()
   readonly #timeoutTimer: WakeTimer
 
-  constructor(options: TransactionShardOptions) {
-    const { environment, settings, loader } = options
-    const { clock } = environment
-    this.#options = options
-    this.#writer = new ShardWriter({
-      environment,
-      topic: TRANSACTION_COORDINATOR_TOPIC,
-      tasks: loader.tasks,
-      role: loader.role,
-      commitTimeoutMs: settings.commitTimeoutMs,
-      encode: encodeTransactionRecord,
-    })
+  constructor(context: TransactionContext, loader: ShardLoader) {
+    const { clock } = context.environment
+    this.#context = context
+    this.#loader = loader
+    this.#writer = new ShardWriter(
+      loader,
+      context.settings.transactions.commitTimeoutMs,
+      encodeTransactionRecord,
+    )
     // Process pending I/O first: after an event loop stall, commits are still unread.
     this.#timeoutTimer = new WakeTimer(clock, () => clock.afterPendingIo(() => this.#checkTimeouts()))
     loader.tasks.listenToSkips({
@@ -99,7 +97,7 @@ export class TransactionShard {
   }
 
   get coordinatorEpoch(): number {
-    return this.#options.loader.role.leaderEpoch
+    return this.#loader.role.leaderEpoch
   }
 
   get idCount(): number {
@@ -121,7 +119,7 @@ export class TransactionShard {
         else if (record !== null) loaded.delete(record.transactionalId)
       })
     }
-    return this.#options.loader.load(newReplay, () => {
+    return this.#loader.load(newReplay, () => {
       for (const metadata of loaded.values()) this.#carryOutIfPrepared(this.#remember(metadata))
     })
   }
@@ -129,7 +127,7 @@ export class TransactionShard {
   stop(): void {
     this.#timeoutTimer.cancel()
     for (const waiters of this.#markerWaiters.values()) waiters.stop()
-    for (const metadata of this.#transactions.values()) this.#options.memory.replace(metadata, undefined)
+    for (const metadata of this.#transactions.values()) this.#context.memory.replace(metadata, undefined)
   }
 
   /**
@@ -143,12 +141,13 @@ export class TransactionShard {
     holdUntilMs: number,
     newProducerId: number | null = null,
   ): Promise<TransactionMetadata> {
-    const { loader, memory, allocateProducerId } = this.#options
+    const { memory, newestImage, producerIds } = this.#context
     const { transactionalId } = operation
-    if (loader.hasEnded) throw new VltavaError('NOT_COORDINATOR')
+    if (this.#loader.hasEnded) throw new VltavaError('NOT_COORDINATOR')
     this.#writer.requireWritable()
     const stored = this.#transactions.get(transactionalId)
-    const firstProducerId = this.#options.firstProducerId?.() ?? 0
+    // A forced recovery may have lost the later epochs of the producer ids below this one, so those ids get no further epoch.
+    const firstProducerId = newestImage().recovery?.firstProducerId ?? 0
     let transition: Transition
     try {
       transition = operation.transition(stored, { wallMs: this.#wallMs(), newProducerId, firstProducerId })
@@ -158,7 +157,7 @@ export class TransactionShard {
       throw refusal
     }
     if (transition.kind === 'allocate-producer-id')
-      return await this.apply(operation, holdUntilMs, await allocateProducerId())
+      return await this.apply(operation, holdUntilMs, await allocateProducerId(producerIds))
     const { kind, next } = transition
     memory.admit(stored, next, this.idCount)
     if (next !== stored || (kind === 'respond' && !operation.maySkipWrite)) this.#store(next)
@@ -193,17 +192,17 @@ export class TransactionShard {
    * this one cannot commit.
    */
   expireIds(trustedWallMs: number): void {
-    this.#options.loader.tasks.spawn({ name: 'transactional-id-deletion', onError: 'fatal' }, () =>
+    this.#loader.tasks.spawn({ name: 'transactional-id-deletion', onError: 'fatal' }, () =>
       this.#deleteExpiredIds(trustedWallMs),
     )
   }
 
   async #deleteExpiredIds(trustedWallMs: number): Promise<void> {
-    const { loader, memory, settings } = this.#options
+    const { memory, settings } = this.#context
     let count = 0
     for (const [transactionalId, metadata] of this.#transactions) {
-      if (loader.hasEnded) return
-      if (!isExpired(metadata, trustedWallMs, settings.idExpirationMs)) continue
+      if (this.#loader.hasEnded) return
+      if (!isExpired(metadata, trustedWallMs, settings.transactions.idExpirationMs)) continue
       this.#transactions.delete(transactionalId)
       memory.replace(metadata, undefined)
       this.#writer.write(transactionalId, [{ transactionalId, value: null }])
@@ -221,7 +220,7 @@ export class TransactionShard {
   #remember(next: TransactionMetadata): TransactionMetadata {
     const { transactionalId } = next
     const metadata = this.#timeouts.track(next, this.#nowMs())
-    this.#options.memory.replace(this.#transactions.get(transactionalId), metadata)
+    this.#context.memory.replace(this.#transactions.get(transactionalId), metadata)
     this.#transactions.set(transactionalId, metadata)
     if (isOpen(metadata)) this.#openTransactions.set(transactionalId, metadata)
     else this.#openTransactions.delete(transactionalId)
@@ -230,17 +229,18 @@ export class TransactionShard {
   }
 
   #carryOutIfPrepared(metadata: TransactionMetadata): void {
-    const { clock } = this.#options.environment
+    const { clock } = this.#context.environment
     if (!isPrepared(metadata) || this.#markerWaiters.has(metadata.transactionalId)) return
     this.#markerWaiters.set(metadata.transactionalId, new InterruptibleSleep(clock))
-    this.#options.loader.tasks.spawn({ name: 'transaction-completion', onError: 'fatal' }, () =>
+    this.#loader.tasks.spawn({ name: 'transaction-completion', onError: 'fatal' }, () =>
       this.#carryOut(metadata),
     )
   }
 
   /** Sends the markers of a prepared transaction, and then stores it as complete. */
   async #carryOut(prepared: TransactionMetadata): Promise<void> {
-    const { loader, markers, gate, counts } = this.#options
+    const { markers, gate, counts } = this.#context
+    const loader = this.#loader
     const { transactionalId } = prepared
     const whenReleased = gate.enter(prepared)
     if (whenReleased !== null) await whenReleased
@@ -268,8 +268,8 @@ export class TransactionShard {
   }
 
   #checkTimeouts(): void {
-    const { environment, loader, counts } = this.#options
-    if (loader.hasEnded) return
+    const { environment, counts } = this.#context
+    if (this.#loader.hasEnded) return
     const nowMs = this.#nowMs()
     for (const [transactionalId, metadata] of this.#openTransactions) {
       if (this.#timeouts.hasTimedOut(metadata, nowMs)) {
@@ -279,16 +279,92 @@ export class TransactionShard {
       } else if (this.#timeouts.dueMs(transactionalId) <= nowMs) {
         const value = this.#remember(metadata)
         // Store the transaction's elapsed time for the next coordinator, unless such records would pile up in a writer that cannot append.
-        if (!loader.role.stateMachine.isBelowMinIsr) this.#writer.writeLazily([{ transactionalId, value }])
+        if (!this.#loader.role.stateMachine.isBelowMinIsr)
+          this.#writer.writeLazily([{ transactionalId, value }])
       } else this.#armTimeout(transactionalId)
     }
   }
 
   #nowMs(): number {
-    return this.#options.environment.clock.monotonicMs()
+    return this.#context.environment.clock.monotonicMs()
   }
 
   #wallMs(): number {
-    return Math.max(0, Math.floor(this.#options.environment.clock.wallMs()))
+    return Math.max(0, Math.floor(this.#context.environment.clock.wallMs()))
   }
+}
+
+async function allocateProducerId(producerIds: ProducerIdAllocator): Promise<number> {
+  try {
+    return (await producerIds.handle()).producerId
+  } catch (error) {
+    if (!(error instanceof VltavaError)) throw error
+    throw new VltavaError(
+      'COORDINATOR_NOT_AVAILABLE',
+      `The coordinator got no producer id from the controller: ${error.message}`,
+    )
+  }
+}
+
+/** Existing producers may add partitions up to this multiple of the budget, so that abandoned ids cannot stop them. */
+const EXISTING_IDS_BUDGET_FACTOR = 2
+
+/**
+ * Limits the memory that the transaction coordinator uses for transactional ids. It only rejects growth: stored ids always load, and an
+ * open transaction can always end.
+ */
+export class TransactionMemory implements MemoryUse {
+  readonly limitBytes: number
+  usedBytes = 0
+  readonly #warnings: RateLimitedLog
+
+  constructor(environment: BrokerEnvironment) {
+    this.limitBytes = budgetBytes('transactions', environment.process.memoryMaxBytes)
+    this.#warnings = new RateLimitedLog(environment)
+  }
+
+  /**
+   * Checks that a change of a transactional id fits into the budget. `before` is undefined for a new id.
+   * @throws VltavaError POLICY_VIOLATION
+   */
+  admit(before: TransactionView | undefined, after: TransactionView, idsInShard: number): void {
+    const remedy = 'Reuse transactional ids, or lower transactional.id.expiration.ms'
+    if (before !== undefined) {
+      if (
+        after.partitions.length > before.partitions.length &&
+        this.usedBytes >= EXISTING_IDS_BUDGET_FACTOR * this.limitBytes
+      )
+        throw this.#exhaustedError(
+          'The coordinator has too many open transactions for its memory. Commit sooner, or give the brokers more memory.',
+        )
+    } else if (this.usedBytes >= this.limitBytes) {
+      throw this.#exhaustedError(
+        `The coordinator's transactional ids use up its memory budget of ${this.limitBytes} bytes. ${remedy}, or give the brokers more memory.`,
+      )
+    } else if (idsInShard >= TRANSACTIONAL_IDS_PER_PARTITION_MAX) {
+      throw this.#exhaustedError(
+        `A partition of ${TRANSACTIONS_TOPIC} has ${idsInShard} transactional ids, the most allowed. ${remedy}.`,
+      )
+    }
+  }
+
+  replace(before: TransactionView | undefined, after: TransactionView | undefined): void {
+    this.usedBytes += sizeBytes(after) - sizeBytes(before)
+  }
+
+  /** Logs the reason too, because Kafka's responses have no error message field. */
+  #exhaustedError(reason: string): VltavaError {
+    this.#warnings.warn('memory-budget-exhausted', { budget: 'transactions', reason }, 'transactions')
+    return new VltavaError('POLICY_VIOLATION', reason)
+  }
+}
+
+function sizeBytes(transaction: TransactionView | undefined): number {
+  if (transaction === undefined) return 0
+  const { transactionalId, transactionPartition } = MEMORY_BYTES_PER_ITEM
+  return (
+    transactionalId +
+    2 * transaction.transactionalId.length +
+    transactionPartition * transaction.partitions.length
+  )
 }

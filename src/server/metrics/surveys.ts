@@ -221,7 +221,8 @@ async function visibleGroupLags(broker: BrokerNode, permissions: Permissions): P
   const unfiltered = new Map<string, GroupView>()
   const lags = await groupLags(broker, visibleGroups(broker.groups.groupViews(), permissions, unfiltered))
   const hiding = await groupsWithHiddenLag(
-    { image: () => broker.image, lagMeter: broker.lagMeter },
+    broker.image,
+    broker.lagMeter,
     lags.groups.map(({ groupId }) => unfiltered.get(groupId)!),
     (topic) => permissions.mayDescribe(topic),
   )

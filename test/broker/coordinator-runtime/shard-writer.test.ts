@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { GROUP_COORDINATOR_TOPIC } from '../../../src/broker/cluster/coordinator-topic.ts'
+import type { ShardLoader } from '../../../src/broker/coordinator-runtime/shard-loader.ts'
 import { ShardWriter } from '../../../src/broker/coordinator-runtime/shard-writer.ts'
 import { forEachBatch, visitRecords } from '../../../src/formats/record/batch-reader.ts'
 import { expectRefusal, WiredGroup } from '../groups/wired-group.ts'
@@ -7,14 +8,16 @@ import { expectRefusal, WiredGroup } from '../groups/wired-group.ts'
 /** A writer of one-byte keys, on a partition to which no group writes. */
 async function start(): Promise<readonly [WiredGroup, ShardWriter<number>]> {
   const group = await new WiredGroup().start()
-  const writer = new ShardWriter<number>({
-    environment: group.coordinator.server!.broker!.environment,
-    tasks: group.coordinator.server!.broker!.tasks.child(),
-    topic: GROUP_COORDINATOR_TOPIC,
-    role: group.store.replicaOn(group.coordinator)!.leader!,
-    commitTimeoutMs: 100,
-    encode: (byte) => ({ key: Uint8Array.of(byte), value: null }),
-  })
+  const writer = new ShardWriter<number>(
+    {
+      environment: group.coordinator.server!.broker!.environment,
+      tasks: group.coordinator.server!.broker!.tasks.child(),
+      topic: GROUP_COORDINATOR_TOPIC,
+      role: group.store.replicaOn(group.coordinator)!.leader!,
+    } as ShardLoader,
+    100,
+    (byte) => ({ key: Uint8Array.of(byte), value: null }),
+  )
   return [group, writer]
 }
 

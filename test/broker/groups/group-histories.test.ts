@@ -1,10 +1,15 @@
 import { describe, expect, it } from 'vitest'
-import { GroupHistories } from '../../../src/broker/groups/group-histories.ts'
-import { type GroupReading, GroupSeries, seriesBytes } from '../../../src/broker/groups/group-series.ts'
+import {
+  GroupHistories,
+  type GroupReading,
+  GroupSeries,
+  seriesBytes,
+} from '../../../src/broker/groups/group-histories.ts'
 import type { TopicId } from '../../../src/model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX, TRAFFIC_HISTORY_STEPS } from '../../../src/model/limits.ts'
 import { budgetBytes } from '../../../src/model/memory-budgets.ts'
 import { shareStateAt } from '../../../src/model/queues/share-state.ts'
+import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 
 const topicId = 'id' as TopicId
 const UNKNOWN: GroupReading = { lag: null, lagMs: null, backoff: null, offsets: null, retryEnds: new Map() }
@@ -83,7 +88,7 @@ describe('the history of one group', () => {
 })
 
 describe('the budget of the histories', () => {
-  const clock = { monotonicMs: () => 0 }
+  const clock = new ManualClock()
   const group = (groupId: string, { hasMembers = false, partitionCount = 1 } = {}) => ({
     groupId,
     hasMembers,

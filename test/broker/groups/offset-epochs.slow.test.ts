@@ -125,8 +125,13 @@ describe.each(['clean', 'unclean'] as const)('after the %s election', (election)
     const shard = groups().requireShard(0)
     await run(shard.commit('released', { member: null, initial: false, positions: at(50) }, new Map()))
     await run(admin.queues.reset({ queue: 'released-queue', topics: ['t'], to: 'end' }))
-    const caller = { protocol: 'native', config: {}, authorizeDeadLetters: () => {} } as never
-    await run(shard.shareGroups.reset('released-queue', [{ ...at(50)[0]!, startOffset: 50 }], caller))
+    const { newStateEpoch } = shard
+    const caller = { protocol: 'native', config: {}, authorizeDeadLetters: () => {}, newStateEpoch } as never
+    await run(
+      shard.apply('released-queue', ({ share }, ctx) =>
+        share!.reset([{ ...at(50)[0]!, startOffset: 50 }], caller, ctx),
+      ),
+    )
     await restartCoordinator(scene)
 
     await scene.elect()

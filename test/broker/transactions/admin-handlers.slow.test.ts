@@ -5,18 +5,19 @@ import { Peers } from '../../../src/broker/cluster/peers.ts'
 import {
   abortHangingTransaction,
   findHangingTransactions,
-  type HangingOptions,
+  identifyLocally,
+  type TransactionAdminContext,
 } from '../../../src/broker/transactions/hanging-transactions.ts'
-import { identifyLocally } from '../../../src/broker/transactions/transaction-lookup.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { withLostMarkers } from '../../client/admin/held-transaction.ts'
 import { servicesOf } from '../../support/stage.ts'
 import { transactionalId, WiredTransaction } from './wired-transaction.ts'
 
-function optionsOf(services: BrokerNode, connectPeer = services.peers.connect): HangingOptions {
+function optionsOf(services: BrokerNode, connectPeer = services.peers.connect): TransactionAdminContext {
   const newestImage = () => services.newestImage
   const peers = new Peers(services.environment.clock, connectPeer, newestImage)
-  return { ...services, peers, newestImage, image: () => services.image }
+  const { context, maintenance, transactions, markers } = services
+  return { ...context, clockCheck: maintenance.clockCheck, transactions, markers, peers }
 }
 
 const abort = (tx: WiredTransaction, leader = optionsOf(tx.leader)) =>

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { MarkerGate } from '../../../src/broker/transactions/marker-gate.ts'
+import { MarkerGate } from '../../../src/broker/transactions/marker-sender.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { WiredTransaction } from './wired-transaction.ts'
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { CommitEpochs } from '../../../src/broker/groups/commit-epochs.ts'
+import { CommitEpochs } from '../../../src/broker/groups/log-end-lookup.ts'
 import { epochToStore, judgeOffset } from '../../../src/core/groups/committed-offsets.ts'
 import { progressIn } from '../../../src/core/queues/queue-progress.ts'
 import { encodeShareState } from '../../../src/core/queues/snapshot.ts'

@@ -53,7 +53,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     name: 'a new coordinator loads the first of several records with one key',
     item: 'TXN-15',
     edit: {
-      file: 'src/broker/coordinator-runtime/latest-value-replay.ts',
+      file: 'src/broker/coordinator-runtime/shard-loader.ts',
       text: 'this.#latestByKeyHash.set(slot, {',
       replacement: 'if (waiting === undefined) this.#latestByKeyHash.set(slot, {',
     },

@@ -45,9 +45,9 @@ import {
   ClusterCutter,
   type CutPartition,
   type OutagePolicy,
-  partitionName,
+  partitionLabel,
 } from '../../cut/cluster-cut.ts'
-import { PEER_TIMEOUT } from '../../cut/partition-cut.ts'
+import { PEER_TIMEOUT } from '../../cut/cut-feature.ts'
 import { requireApplied } from '../../feature/broker-feature.ts'
 import { readyCatalog, type StoreContext } from '../common/store-context.ts'
 import { DamageHandling, damagedInBackupsSince, requestStoreCheck } from './damage-handling.ts'
@@ -174,7 +174,7 @@ export class BackupRun {
       const key = partitionKey(each.topicId, each.partition)
       return (reused.has(key) && isDamaged(key)) || this.#damage.isDamagedSinceCut(each)
     })
-    return damaged && `${partitionName(damaged)} has damaged objects.`
+    return damaged && `${partitionLabel(damaged)} has damaged objects.`
   }
 
   /** Uploads all partitions of the cut. A string among the results is the reason why a partition needs another cut. */
@@ -213,10 +213,10 @@ export class BackupRun {
     // An unclean election can move the log start back.
     if ((this.#prefixes.get(key)?.range.startOffset ?? 0) > cut.logStartOffset) this.#prefixes.delete(key)
     for (;;) {
-      const step = await this.#retry(() => this.#requestStep(target, key), `${partitionName(target)}: `)
+      const step = await this.#retry(() => this.#requestStep(target, key), `${partitionLabel(target)}: `)
       if (step === null) return `Topic ${target.topic.name} was deleted.`
-      if (step === 'cut-again') return `${partitionName(target)} has damaged objects.`
-      if (step === 'no-leader') return `${partitionName(target)} has lost its leader.`
+      if (step === 'cut-again') return `${partitionLabel(target)} has damaged objects.`
+      if (step === 'no-leader') return `${partitionLabel(target)} has lost its leader.`
       if (step === 'omit') return omittedPartition(target)
       this.#damage.onStepDone(key)
       this.#outages.noteAvailable(key)
@@ -236,7 +236,7 @@ export class BackupRun {
         }
       if (outcome.type === 'outdated') {
         this.#shortLived.add(key)
-        return `${partitionName(target)}: ${outcome.reason}.`
+        return `${partitionLabel(target)}: ${outcome.reason}.`
       }
     }
   }

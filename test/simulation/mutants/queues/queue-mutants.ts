@@ -84,7 +84,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: 'a timer is removed outside of the transaction that publishes it',
     item: 'Q-26',
     edit: {
-      file: 'src/broker/timers/timer-transaction.ts',
+      file: 'src/broker/timers/timer-publication.ts',
       text: 'buildTombstones(storedKeys, timestampMs, cpu, publisher)',
       replacement: 'buildTombstones(storedKeys, timestampMs, cpu)',
     },
@@ -95,7 +95,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: 'a schedule moves on outside of the transaction that publishes its run',
     item: 'JOB-06',
     edit: {
-      file: 'src/broker/timers/timer-transaction.ts',
+      file: 'src/broker/timers/timer-publication.ts',
       text: 'buildSuccessors(published, timestampMs, cpu, publisher)',
       replacement: 'buildSuccessors(published, timestampMs, cpu)',
     },

@@ -1,13 +1,12 @@
-// Publishes due timers as jobs with an id, without a transaction (ADR 107). There are three steps:
-//
-// 1. Write the timer again, as a mark that it is being published. This proves that this broker still leads, and rules out a cancellation.
-// 2. Append the job to its target topic. The id makes the append idempotent, so a new leader can repeat it.
-// 3. End the timer, with a tombstone or with the next timer of its schedule.
+// Writes due timers to their target topics, and ends them in the timer topic. Ordinary timers are published in a transaction. Jobs with an
+// id need none, because the id makes their append idempotent.
+
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import {
   buildSuccessors,
   type DueTimer,
+  fillBatch,
   type PartitionWrite,
   toJobBatch,
 } from '../../core/timers/publication.ts'
@@ -17,9 +16,75 @@ import { append } from '../../formats/protocol/keys/key-apis.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { APPEND_TIMEOUT_MAX_MS } from '../../model/keys.ts'
 import { RESPONSE_GRACE_MS } from '../cluster/peers.ts'
-import type { FeatureContext } from '../feature/broker-feature.ts'
+import type { Publisher } from './publisher-pool.ts'
+import type { TimerContext } from './timer-context.ts'
 import type { TimerLog } from './timer-log.ts'
-import type { WriteResult } from './timer-transaction.ts'
+
+interface Publication {
+  /** The transactional id, with its producer id and epoch, under which the broker publishes. */
+  readonly publisher: Publisher
+  readonly writes: readonly (PartitionWrite & { readonly maxBytes: number })[]
+  readonly timeoutMs: number
+  readonly timestampMs: () => number
+}
+
+export interface WriteResult extends PartitionWrite {
+  readonly error: VltavaError | null
+}
+
+interface BuiltWrite extends PartitionWrite {
+  readonly batch: Uint8Array
+}
+
+/**
+ * Publishes due timers in one transaction. Their tombstones in the timer topic are replicated before any target topic is written, which
+ * proves that this broker still leads. The transaction's marker then decides for the index: a commit ends the timers, and an abort makes
+ * them pending again. The next timer of a schedule is in the same transaction, so it exists exactly if the run was published.
+ * Adds the partitions to the transaction, commits the timers' tombstones to the timer topic, and then writes the records to their targets.
+ * The caller ends the transaction. Throws if the coordinator or the timer topic fails; a target's failure is a result.
+ */
+export async function writeTransaction(
+  context: TimerContext,
+  log: TimerLog,
+  { publisher, writes, timeoutMs, timestampMs: readTime }: Publication,
+): Promise<readonly WriteResult[]> {
+  const { cpu, clock } = context.environment
+  const { transactionalId, producerId, producerEpoch } = publisher
+  // In transaction version 2 (KIP-890), `verify` adds a partition to the transaction. Adding all partitions at once costs the coordinator
+  // one write, instead of one for each leader. The guard becomes invalid if the transaction's marker arrives meanwhile, so that nothing is
+  // appended after that marker.
+  const guard = log.role.verificationGuards.acquire(publisher, async () => {
+    await Promise.all([log.role, ...writes].map((each) => context.verifier.verify(publisher, each, 2)))
+  })
+  await guard.verification
+  guard.requireValid()
+  // From here to the append there is no await: a cancellation either is in the index by now, or comes after the tombstone.
+  const timestampMs = readTime()
+  const built = writes.flatMap(({ topicId, partition, maxBytes, timers: planned }): BuiltWrite[] => {
+    // Leave out the timers that may no longer be published, such as those that were cancelled or replaced since the writes were planned.
+    const current = planned.filter(({ entry }) => log.mayPublish(entry))
+    if (current.length === 0) return []
+    const { builder, timers } = fillBatch(current, { maxBytes, timestampMs, cpu })
+    const batch = builder.build({ producerId, producerEpoch, baseSequence: 0, isTransactional: true })
+    return [{ topicId, partition, timers, batch }]
+  })
+  if (built.length === 0) return []
+  const published = built.flatMap(({ timers }) => timers)
+  const storedKeys = published.map(({ timer }) => timer.storedKey)
+  const batches = [
+    buildTombstones(storedKeys, timestampMs, cpu, publisher),
+    ...buildSuccessors(published, timestampMs, cpu, publisher),
+  ]
+  // Measure this commit, and lengthen the targets' timeout accordingly. If the timer topic is slow, the targets probably are too, and a
+  // timeout would waste the whole transaction.
+  const timeout = new AdaptiveTimeout(clock)
+  await timeout.run(0, () => log.commitCopies(batches))
+  const errors = await context.peers.produce(built, {
+    transactionalId,
+    timeoutMs: timeout.atLeast(timeoutMs),
+  })
+  return built.map((write, i) => ({ ...write, error: errors[i]! }))
+}
 
 /** Even with the longest keys, this number of items fits into the header of a request. */
 const ITEMS_PER_REQUEST_MAX = 200
@@ -31,7 +96,7 @@ const UNCONDITIONAL = {
   expectedEpoch: -1,
 } as const
 
-export interface PublishedJobs {
+interface PublishedJobs {
   readonly stored: DueTimer[]
   /** The timers whose job was not stored, because its id was taken. */
   readonly duplicates: DueTimer[]
@@ -41,11 +106,16 @@ export interface PublishedJobs {
 }
 
 /**
- * Runs the three steps. Each of `writes` holds the due timers of one target partition, and `log` is their partition of the timer topic. It
- * throws if the timer topic fails; a target's failure is a result.
+ * Publishes due timers as jobs with an id (ADR 107), in three steps:
+ *
+ * 1. Write the timer again, as a mark that it is being published. This proves that this broker still leads, and rules out a cancellation.
+ * 2. Append the job to its target topic. The id makes the append idempotent, so a new leader can repeat it.
+ * 3. End the timer, with a tombstone or with the next timer of its schedule.
+ *
+ * Each of `writes` holds the due timers of one target partition. It throws if the timer topic fails; a target's failure is a result.
  */
 export async function publishJobs(
-  context: FeatureContext,
+  context: TimerContext,
   log: TimerLog,
   writes: readonly PartitionWrite[],
   { timeoutMs, timestampMs }: { readonly timeoutMs: number; readonly timestampMs: number },
@@ -83,7 +153,7 @@ export async function publishJobs(
 
 /** Writes a tombstone for each timer, or the next timer of its schedule. It leaves alone the timers that were replaced meanwhile. */
 export function endTimers(
-  { environment: { cpu } }: FeatureContext,
+  { environment: { cpu } }: TimerContext,
   log: TimerLog,
   timers: readonly DueTimer[],
   timestampMs: number,
@@ -95,7 +165,7 @@ export function endTimers(
 }
 
 async function appendJobs(
-  { environment, peers }: FeatureContext,
+  { environment, peers }: TimerContext,
   write: PartitionWrite,
   timeoutMs: number,
   published: PublishedJobs,

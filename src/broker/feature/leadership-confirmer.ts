@@ -1,6 +1,7 @@
 // A leader may have been replaced without knowing it, and would then serve stale results. This file proves that a leader had no successor
 // when a request arrived, like Raft's ReadIndex (ADR 96). Either all possible successors still follow it, or a linearizable read of the
 // metadata still names it. A witness is one of those followers, or the controller. Timeouts only decide when to give up, never the result.
+
 import { deferred } from '../../base/async/deferred.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'
 import { coversEarlierEpochs, possibleSuccessors } from '../../core/replication/partition-leader.ts'
@@ -10,8 +11,8 @@ import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import { PeerRequestBatcher } from '../cluster/peers.ts'
-import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
+import type { HostingContext } from '../partition/partition-registry.ts'
 
 /** After this wait for the followers, the controller is queried too. A silent follower of an idle partition can stay in the ISR. */
 const CONTROLLER_FALLBACK_MS = 100
@@ -23,7 +24,7 @@ type Outcome = 'replicas' | 'controller' | 'failed'
 
 export class LeadershipConfirmer {
   readonly counts: Record<Outcome, number> = { replicas: 0, controller: 0, failed: 0 }
-  readonly #context: FeatureContext
+  readonly #context: HostingContext
   readonly #batcher: PeerRequestBatcher<LeaderRole, boolean, Witness>
   /**
    * The queries that are not sent yet. A caller may join only such a query, because the response to one in flight can predate the caller's
@@ -31,7 +32,7 @@ export class LeadershipConfirmer {
    */
   readonly #unsentQueries = new Map<Witness, Map<LeaderRole, Promise<boolean>>>()
 
-  constructor(context: FeatureContext) {
+  constructor(context: HostingContext) {
     this.#context = context
     this.#batcher = new PeerRequestBatcher({
       send: (witness, roles) => this.#send(witness, roles),
