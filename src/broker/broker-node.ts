@@ -25,7 +25,7 @@ import type { BrokerCounters } from './common/broker-counters.ts'
 import type { BrokerEnvironment, BrokerSettings } from './common/broker-environment.ts'
 import { TransactionVerifier } from './coordinator-runtime/transaction-verifier.ts'
 import { cutFeature } from './cut/cut-feature.ts'
-import { erasureFeature } from './erasure/erasure-feature.ts'
+import { erasureFeature } from './erasure/erasure-status.ts'
 import { beforeRecordDeletion, beforeTopicDeletion } from './erasure/marker-deletion.ts'
 import type { BrokerFeature, FeatureContext, FeatureMemory } from './feature/broker-feature.ts'
 import { LeadershipConfirmer } from './feature/leadership-confirmer.ts'
@@ -239,9 +239,7 @@ export class BrokerNode {
     this.transactions = transactions
     this.markers = markers
     this.abortHangingTransaction = abortHangingTransaction
-    const { shares, inspector, jobErrors, erasedJobs, retention } = add(
-      queuesFeature(own(), { groups, budget, listOffsets, counters }),
-    )
+    const { shares, inspector, jobErrors, retention } = add(queuesFeature(own(), groups, budget, listOffsets))
     this.shares = shares
     this.queueRetention = retention
     const leadership = new LeadershipConfirmer(hosting)
@@ -249,11 +247,9 @@ export class BrokerNode {
     add(timersFeature(timers))
     this.timers = timers
     const journal = journalErasures.bind(null, context, remoteReaders.stores)
-    this.keys = add(
-      keysFeature(own(), { counters, budget, indexes, erasedJobs, shares, timers, leadership, journal }),
-    )
-    add(jobsFeature(own(), { keys: this.keys, shares, inspector, listOffsets }))
-    add(erasureFeature(own(), { jobErrors, letters }))
+    this.keys = add(keysFeature(own(), { budget, indexes, leadership, shares, timers, jobErrors }, journal))
+    add(jobsFeature({ ...own(), keys: this.keys, shares, inspector, listOffsets }))
+    add(erasureFeature({ ...own(), jobErrors, letters }))
     add(cutFeature(own(), transactions))
     this.standby = add(standbyFeature(own()))
     this.remote = add(new RemoteStorage(own(), remoteReaders, { groups, timers, queueRetention: retention }))

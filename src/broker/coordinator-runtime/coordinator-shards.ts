@@ -1,3 +1,12 @@
+// The coordinators of groups, transactions and timers each store their state in an internal topic, where a key (such as a group id) maps to
+// one partition. A shard is the state of one such partition, in memory at its leader.
+//
+// This file keeps one shard for each partition of a coordinator's topic that this broker leads, and routes keys to them. A shard lives for
+// one leader epoch; the next epoch gets a new shard, loaded from the log.
+//
+// Each shard has a *loader*, which replays the partition into the shard and owns its background tasks. A leader is *cut off* when its lease
+// has expired, so that it may have been replaced without its knowledge. Its shard then serves no request.
+
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import { partitionForCoordinatorKey } from '../../model/coordinator-partition.ts'

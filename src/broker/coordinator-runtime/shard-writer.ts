@@ -1,3 +1,10 @@
+// Appends the records of a shard (a coordinator's in-memory state for one partition) to that partition, in one leader epoch. In-memory
+// state runs ahead of the log and is never rolled back: a leader never truncates, and rejected appends are retried in order. Responses wait
+// for `whenStored`, so no client sees state that a failover could lose.
+//
+// New records collect in the pending write, which is normally appended once the previous write is committed. If the replicas are far away,
+// that would cost every request an extra round trip, so writes may then overlap: several are in flight at once.
+
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'

@@ -1,3 +1,13 @@
+// Takes one consistent cut through all partitions, for a backup or a standby (docs/adr/0063-a-backup-is-one-cut.md):
+//
+// 1. Every transaction coordinator starts a hold: it sends no new commit or abort markers, and finishes those in flight.
+// 2. The leaders of `__consumer_offsets` report their high watermarks, then those of the timers' topic, and then all others. So no
+// committed offset is ahead of its data.
+// 3. The coordinators end their holds, and confirm that the holds had not expired. A hold has a time limit, called its lease.
+// 4. The quorum confirms that no leader was deposed, and that no partition was missed.
+//
+// A backup leaves out the partitions that have had no leader for a while, and is then partial.
+
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { type ClusterImage, partitionOf, type TopicImage } from '../../core/metadata/cluster-image.ts'

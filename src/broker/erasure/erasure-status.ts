@@ -4,6 +4,7 @@
 //
 // A copy is a dead letter, a replay, a job result or a timer of the key, or the error text of one of its jobs in the state of a queue.
 // "Marker" means the erasure marker throughout.
+
 import { AssertionError } from '../../base/assert.ts'
 import {
   hostsPartition,
@@ -19,27 +20,27 @@ import {
   checkInternalTopics,
   describeErasure,
   PENDING_ERASURES_MAX,
+  removeErasedCopies,
 } from '../../formats/protocol/keys/erasure-apis.ts'
 import { findStrayCopy } from '../../io/storage/directory/topic-directories.ts'
 import { JOURNAL_FILE } from '../../io/storage/journal/journal-file.ts'
 import { type ErasureMarker, readErasureMarker } from '../../io/storage/keys/indexed-records.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
-import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type NodeId, type Offset, partitionKey } from '../../model/ids.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import { type AuthorizingRouter, perRequest } from '../../security/acl/native-policy.ts'
-import type { FeatureContext } from '../feature/broker-feature.ts'
+import type { BrokerFeature } from '../feature/broker-feature.ts'
 import {
   indexRequiredError,
   logChangedError,
   requireKeyPartition,
   toLookupError,
-} from '../keys/key-requests.ts'
+} from '../keys/key-context.ts'
 import type { Partition } from '../partition/partition.ts'
 import { confirmedEpoch } from '../upkeep/compaction-peers.ts'
-import type { Copy, CopyCheck } from './copy-check.ts'
+import { type Copy, CopyCheck, type ErasureContext } from './copy-check.ts'
 
 const CHECK_TIMEOUT_MS = 3_000
 /** A search for copies reads for a few seconds, and may have to load the state of a queue. */
@@ -58,26 +59,41 @@ type Pending = Response['pending'][number]
 
 const UNREACHABLE: CheckResult = { reason: 'unreachable', path: null }
 
-interface ErasureStatusOptions
-  extends Pick<FeatureContext, 'nodeId' | 'registry' | 'peers' | 'settings' | 'freshImage' | 'environment'> {
-  readonly directory: LogDirectory
-  readonly copies: CopyCheck
+/**
+ * Serves the requests that report the progress of an erasure. It is a feature of its own because it needs the key index, the queues and the
+ * log cleaner (ADR 117).
+ */
+export function erasureFeature(context: ErasureContext): BrokerFeature {
+  return {
+    addHandlers: (router) => {
+      new ErasureStatus(context).addHandlers(router)
+      router.handle(removeErasedCopies, async ({ body }) => {
+        const topic = context.image().topics.get(body.topicId)
+        if (topic === undefined) throw new VltavaError('UNKNOWN_TOPIC_ID')
+        return { body: { reason: await context.letters.settle(topic) } }
+      })
+    },
+    onImage: () => context.letters.replicas.onImage(context.registry.appliedImage, context.nodeId),
+    memory: () => ({}),
+  }
 }
 
-export class ErasureStatus {
-  readonly #options: ErasureStatusOptions
+class ErasureStatus {
+  readonly #context: ErasureContext
+  readonly #copies: CopyCheck
   /**
    * The journal has no erased records of the partition below this offset. A change of the replicas or the leader creates a new
    * `PartitionImage`, which discards the entry.
    */
   readonly #wipedBelow = new WeakMap<PartitionImage, Offset>()
 
-  constructor(options: ErasureStatusOptions) {
-    this.#options = options
+  constructor(context: ErasureContext) {
+    this.#context = context
+    this.#copies = new CopyCheck(context)
   }
 
   addHandlers(router: AuthorizingRouter): void {
-    const { copies } = this.#options
+    const copies = this.#copies
     router.handle(
       describeErasure,
       perRequest(ACTIONS.deleteRecords, ({ topicId }) => ({ topicId })),
@@ -96,21 +112,21 @@ export class ErasureStatus {
       body: { copies: await copies.checkInternalTopics(body) },
     }))
     router.handle(checkErasure, async ({ body }) => ({
-      body: await this.#check(this.#options.nodeId, body),
+      body: await this.#check(this.#context.nodeId, body),
     }))
   }
 
   /** At the leader: finds the key's latest marker, and lists what each broker may still have of the erased records. */
   async #describe(request: Request): Promise<Response> {
-    const { registry, settings, freshImage } = this.#options
+    const { registry, settings, freshImage } = this.#context
     const { topicId, partition } = request
     // A replaced leader could miss a newer erasure, or a new replica.
     const { brokers } = await freshImage()
     const hosted = registry.require(partitionKey(topicId, partition))
     const role = hosted.requireLeader()
     role.checkEpoch(request.currentLeaderEpoch)
-    if (hosted.keyIndex === null) throw indexRequiredError(this.#options, request, 'An erasure')
-    requireKeyPartition(this.#options, request, request.key)
+    if (hosted.keyIndex === null) throw indexRequiredError(this.#context, request, 'An erasure')
+    requireKeyPartition(this.#context, request, request.key)
     const marker = await findMarker(hosted.keyIndex, request).catch((thrown: unknown) => {
       throw fromWireError(toLookupError(thrown))
     })
@@ -141,7 +157,7 @@ export class ErasureStatus {
    * retention keeps it for the retention time. So the erasure counts as being as old as the shorter of the two.
    */
   #latestErasureMs({ log }: Partition): number {
-    const { environment, settings } = this.#options
+    const { environment, settings } = this.#context
     const ageMs = Math.min(
       log.settings.retentionMs ?? Number.POSITIVE_INFINITY,
       settings.cleaner.eraseMaxLagMs,
@@ -158,13 +174,13 @@ export class ErasureStatus {
     erasure: RequestOf<typeof checkErasedCopies>,
     isPending: boolean,
   ): Promise<Pending[]> {
-    const { nodeId, peers, copies } = this.#options
+    const { nodeId, peers } = this.#context
     const options = { timeoutMs: COPY_CHECK_TIMEOUT_MS }
     const removalTimesMs: number[] = []
     const found = await checkBrokers(brokerIds, async (brokerId) => {
       const response =
         brokerId === nodeId
-          ? await copies.checkCopies(erasure)
+          ? await this.#copies.checkCopies(erasure)
           : (await peers.toBroker(brokerId, checkErasedCopies, erasure, options)).body
       if (response.errorsUntilMs !== null) removalTimesMs.push(response.errorsUntilMs)
       return response.copies
@@ -179,13 +195,13 @@ export class ErasureStatus {
     }
     return await checkBrokers(brokerIds, async (brokerId) =>
       brokerId === nodeId
-        ? await copies.checkInternalTopics(request)
+        ? await this.#copies.checkInternalTopics(request)
         : (await peers.toBroker(brokerId, checkInternalTopics, request, options)).body.copies,
     )
   }
 
   async #check(brokerId: NodeId, check: Check): Promise<CheckResult> {
-    const { nodeId, peers } = this.#options
+    const { nodeId, peers } = this.#context
     try {
       if (brokerId === nodeId) return await this.#checkLocally(check)
       return (await peers.toBroker(brokerId, checkErasure, check, { timeoutMs: CHECK_TIMEOUT_MS })).body
@@ -201,7 +217,7 @@ export class ErasureStatus {
    * journal.
    */
   async #checkLocally(check: Check): Promise<CheckResult> {
-    const { registry, directory, nodeId } = this.#options
+    const { registry, directory, nodeId } = this.#context
     const image = partitionOf(registry.appliedImage, check)
     if (image?.leaderEpoch !== check.leaderEpoch) return { reason: 'scheduled', path: null }
     const isReplica = hostsPartition(registry.appliedImage, image, nodeId)

@@ -1,3 +1,9 @@
+// A shard of the group coordinator: the groups of one partition of the offsets topic, in memory for one leader epoch. It passes each event
+// to the pure `Group`, and applies the effects: it writes records, completes waiting requests and notifies members.
+//
+// A group changes in memory first, and the response waits until the records of that change are replicated. An offset is *unstable* while an
+// open transaction has committed it. A group's *retry topic* is the topic through which its replayed dead letters reach it.
+
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
@@ -70,8 +76,8 @@ export class GroupShard {
   readonly #context: GroupsContext
   readonly #loader: ShardLoader
   /**
-   * The first leader epoch after a restore from a backup, or after a forced recovery from a standby's point. It is 0 without either. Members
-   * that were stored in earlier epochs belong to the original cluster, so `load` removes them.
+   * The first leader epoch after a restore from a backup, or after a forced recovery from a standby's point. It is 0 without either.
+   * Members that were stored in earlier epochs belong to the original cluster, so `load` removes them.
    */
   readonly #restoredEpoch: LeaderEpoch
   readonly #groups = new Map<string, Group>()

@@ -1,3 +1,9 @@
+// After an unclean election, new records take the offsets of lost ones, so a committed offset may skip records. A consumer that commits
+// leader epochs detects that itself (KIP-320). This file does it for offsets that are committed without an epoch (ADR 97).
+//
+// The coordinator stamps such an offset with the partition's current epoch. After each election, it compares the offset with the new
+// leader's log: in a background sweep, and at the latest before the offset is fetched or overwritten. If the logs have diverged, it rewinds
+// the offset, and removes the members that read the topic, so that they rejoin and fetch it again.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'

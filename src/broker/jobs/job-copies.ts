@@ -15,8 +15,7 @@ import { parseDeadLetter } from '../../model/queues/dead-letter-format.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
 import { HIDDEN_READ_MAX_BYTES } from '../partition/hidden-offsets.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
-import type { JobInspector } from '../queues/job-inspector.ts'
-import { batchesOf } from '../queues/job-records.ts'
+import { batchesOf, type JobInspector } from '../queues/job-inspector.ts'
 
 /** Limits the indexes of all partitions of a broker, to about two million records. Every search reads the records that do not fit. */
 const INDEXES_MAX_BYTES = 8 * 1024 * 1024

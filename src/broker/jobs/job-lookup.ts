@@ -1,29 +1,30 @@
 // Serves `find-jobs`, which reports the state of jobs by id or by offset. An id leads to a timer if the job is still delayed, and otherwise
 // through the key index to a record. The queue's share partition then tells what became of that record.
-import { sliceOf } from '../../core/keys/key-entry.ts'
+
+import { equalBytes } from '../../base/bytes.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import { type KeyEntry, type KeyHash, sliceOf } from '../../core/keys/key-entry.ts'
 import { hasEnded, statusAt } from '../../core/queues/job-status.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import type { findJobs } from '../../formats/protocol/queues/queue-jobs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
+import { CANCELLED_JOB_TIMER_MS } from '../../model/queues/jobs.ts'
+import { PUBLISHED_TIMER_HEADERS } from '../../model/timers/timer-headers.ts'
 import {
   INDEX_WAIT_MAX_MS,
   indexRequiredError,
   requireKeyPartition,
   toLookupError,
-} from '../keys/key-requests.ts'
+} from '../keys/key-context.ts'
+import type { IndexedReplica, KeyLookup } from '../keys/key-lookup.ts'
 import type { KeysFeature } from '../keys/keys-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { JobInspector } from '../queues/job-inspector.ts'
 import { pollSlowestQueues } from '../queues/queue-progress-poll.ts'
-import {
-  type JobsContext,
-  type SharePartitionView,
-  viewSharePartition,
-} from '../queues/share-partition-view.ts'
+import { type JobsContext, type SharePartitionView, viewIfExists } from '../queues/share-partition-access.ts'
 import { type JobTimer, requestJobTimers } from '../timers/job-timer-client.ts'
-import { findLatestJob, findSentJob } from './jobs-of-id.ts'
 
 /** The timeout is long because the timer's coordinator may wait for a write before it responds. Clients usually give up earlier. */
 export const TIMER_REQUEST_TIMEOUT_MS = 30_000
@@ -115,17 +116,12 @@ async function viewQueue(
   role: LeaderRole,
   request: Request,
 ): Promise<SharePartitionView | null> {
-  const view = (): Promise<SharePartitionView | null> =>
-    viewSharePartition(context, request).catch((thrown: unknown) => {
-      if (thrown instanceof VltavaError && thrown.code === 'GROUP_ID_NOT_FOUND') return null
-      throw thrown
-    })
-  const first = await view()
+  const first = await viewIfExists(context, request)
   if (first !== null) return first
   const [anyQueue] = await pollSlowestQueues(context, [role])
   if (!anyQueue) return null
   // Look again, because the queue that the coordinators have reported may be the requested one, whose first worker has just joined.
-  const second = await view()
+  const second = await viewIfExists(context, request)
   if (second !== null) return second
   throw new VltavaError(
     'GROUP_ID_NOT_FOUND',
@@ -182,4 +178,74 @@ async function describeOffsets(
         sendId: null,
       }
     })
+}
+
+/** A search by due time reads the records of the id one by one, newest first. Jobs beyond this limit are reported as unknown. */
+const RECORDS_BY_DUE_TIME_MAX = 100
+
+type Send = NonNullable<RequestOf<typeof findJobs>['send']>
+/** The offset of the job's record, or its timer if it is not published, or null if the job is unknown. */
+type Found = Offset | JobTimer | null
+
+/**
+ * An application can reuse the id of a job, so a lookup must choose among the jobs that have had that id. Each is a record in the log,
+ * except that the latest delayed one is a timer. A send id is a random id that tells one send of the job id from the others.
+ */
+interface JobsOfId {
+  readonly cpu: ChecksumsAndCodecs
+  readonly lookup: KeyLookup
+  readonly source: IndexedReplica
+  readonly hash: KeyHash
+  /** Looked up before the index is searched, because a job is in the log before its timer ends. */
+  readonly timer: JobTimer | null
+}
+
+/**
+ * Finds the latest job with the id. When the timer was stored, no job below the offset `freeBelow` occupied the id any more, so the timer
+ * is newer than those records. A record at or after that offset is newer than the timer, or is the job that the timer has published.
+ */
+async function findLatestJob(jobs: JobsOfId): Promise<Found> {
+  const entry = await latestRecord(jobs, jobs.source.replica.bounds.highWatermark)
+  return entry !== null && entry.offset >= (jobs.timer?.freeBelow ?? 0) ? entry.offset : jobs.timer
+}
+
+/**
+ * Finds the job of a delayed send, and never another one with its id. That is the timer if it has this send id, and is cancelled or still
+ * the latest job. Otherwise it is the record that the key index has under the send id.
+ */
+async function findSentJob(jobs: JobsOfId, { sendId, dueMs }: Send): Promise<Found> {
+  if (sendId === null) return await findByDueTime(jobs, dueMs)
+  const { source, timer } = jobs
+  const hash = source.index.hasher.ofId(jobs.hash, sliceOf(sendId))
+  const isOwnTimer = timer !== null && equalBytes(timer.sendId, sendId)
+  if (isOwnTimer && (timer.state === 'cancelled' || (await findLatestJob(jobs)) === timer)) return timer
+  return (await latestRecord({ ...jobs, hash }, source.replica.bounds.highWatermark))?.offset ?? null
+}
+
+/**
+ * Identifies the job by its due time, for a receipt of release 0.5.0, which has no send id. A published job has its due time in a header.
+ * `readEntry` returns a number instead of a record if no record counts at that offset.
+ */
+async function findByDueTime(jobs: JobsOfId, dueMs: number): Promise<Found> {
+  const { cpu, lookup, source, timer } = jobs
+  if (timer?.state !== 'cancelled' && timer?.dueMs === dueMs && (await findLatestJob(jobs)) === timer)
+    return timer
+  const dueText = cpu.encodeUtf8(String(dueMs))
+  let endOffset = source.replica.bounds.highWatermark
+  for (let count = 0; count < RECORDS_BY_DUE_TIME_MAX; count++) {
+    const entry = await latestRecord(jobs, endOffset)
+    if (entry === null) break
+    const read = await lookup.readEntry(source, entry)
+    const headers = typeof read === 'number' ? [] : read.cursor.headers(cpu)
+    const due = headers.findLast(({ key }) => key === PUBLISHED_TIMER_HEADERS.due)?.value
+    if (due && equalBytes(due, dueText)) return entry.offset
+    endOffset = entry.offset
+  }
+  // A cancelled timer no longer has the job's due time. Its `dueMs` is when it expires, CANCELLED_JOB_TIMER_MS after the cancellation. If
+  // the wanted job was not due before that cancellation, it cannot have been published, so it is reported as cancelled.
+  return timer?.state === 'cancelled' && timer.dueMs - CANCELLED_JOB_TIMER_MS <= dueMs ? timer : null
+}
+
+function latestRecord({ lookup, source, hash }: JobsOfId, endOffset: Offset): Promise<KeyEntry | null> {
+  return lookup.latestWrite(source, hash, { startOffset: 0, endOffset })
 }

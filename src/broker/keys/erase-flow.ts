@@ -1,15 +1,31 @@
-// Handles the `erase-keys` API: builds an erasure marker for each key, and passes the markers to `handleAppend`, which also serves the
-// conditional appends by key (ADR 100). Before they are appended, `endTimers` ends the delayed records of those keys.
+// Handles the `erase-keys` API (ADR 100). It ends the delayed records of the keys, and appends an erasure marker for each key through
+// `handleAppend`. The response then waits for further steps, each of which reports the committed erasures as `unknown` if it fails, so that
+// the client repeats them: the delivered jobs of the keys are cancelled, and the markers must reach the observers and standbys, and the
+// points of the standbys.
+
+import { settledWithin } from '../../base/async/settled-within.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import { idHeaderOf } from '../../core/keys/index-batches.ts'
+import type { RecordState } from '../../core/queues/record-ranges.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import { type WireError, wireError } from '../../formats/protocol/error-schema.ts'
 import type { eraseKeys } from '../../formats/protocol/keys/erasure-apis.ts'
+import { advanceStandbyPoint } from '../../formats/protocol/standby-cut.ts'
 import { erasureMarker } from '../../formats/record/erasure-marker.ts'
 import { RecordCursor } from '../../formats/record/record-cursor.ts'
+import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { type NodeId, type Offset, partitionKey, type TopicPartition } from '../../model/ids.ts'
+import { toPartitionError } from '../common/partition-error.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
+import type { SharePartitionHost } from '../queues/share-partition-host.ts'
 import { handleAppend } from './append-flow.ts'
 import type { ItemValidator } from './append-item.ts'
-import { indexRequiredError, type KeyServices, requireKeyCount, requireKeyPartition } from './key-requests.ts'
+import { indexRequiredError, type KeyContext, requireKeyCount, requireKeyPartition } from './key-context.ts'
 import type { TimerErasure } from './timer-erasure.ts'
+
+type Response = ResponseOf<typeof eraseKeys>
+type Result = Response['partitions'][number]
 
 /** The fields of an append's item that expects nothing of the key's latest record. */
 const UNCONDITIONAL = {
@@ -20,10 +36,11 @@ const UNCONDITIONAL = {
 } as const
 
 export async function handleErase(
-  services: KeyServices & { readonly timerErasure: TimerErasure },
+  context: KeyContext,
+  timerErasure: TimerErasure,
   request: RequestOf<typeof eraseKeys>,
-): Promise<ResponseOf<typeof eraseKeys>> {
-  const { clock, cpu } = services.environment
+): Promise<Response> {
+  const { clock, cpu } = context.environment
   requireKeyCount(request.partitions.reduce((sum, { items }) => sum + items.length, 0))
   const timestampMs = Math.max(0, Math.floor(clock.wallMs()))
   const batches: Uint8Array[] = []
@@ -35,8 +52,8 @@ export async function handleErase(
       return { ...UNCONDITIONAL, key, batchBytes: batch.length }
     }),
   }))
-  return await handleAppend(services, { ...request, partitions }, concatBytes(batches), (target) =>
-    services.timerErasure.endTimers(target, validateMarker),
+  return await handleAppend(context, { ...request, partitions }, concatBytes(batches), (target) =>
+    timerErasure.endTimers(target, validateMarker),
   )
 }
 
@@ -44,10 +61,202 @@ export async function handleErase(
  * Checks that the topic has a key index (`keyPartition` is set only then), and that the key belongs in this partition. Returns the marker's
  * id, by which a repeated erasure is recognized.
  */
-const validateMarker: ItemValidator = (services, role, { key }, batch) => {
-  if (!role.limits.keyPartition) throw indexRequiredError(services, role, 'erase')
-  requireKeyPartition(services, role, key!)
+const validateMarker: ItemValidator = (context, role, { key }, batch) => {
+  if (!role.limits.keyPartition) throw indexRequiredError(context, role, 'erase')
+  requireKeyPartition(context, role, key!)
   const cursor = new RecordCursor(batch)
   cursor.next()
   return idHeaderOf(cursor)!
+}
+
+const DELIVERED_STATES: readonly RecordState[] = ['acquired', 'backoff', 'archiving']
+const PAGE_OFFSETS = 1_024
+
+interface CommittedErasure {
+  readonly key: Uint8Array
+  /** The offset of its marker. */
+  readonly offset: Offset
+}
+
+/**
+ * Cancels those jobs of the erased keys that a queue has delivered already: they run, wait for a retry or wait for their dead letter
+ * (ADR 117). Undelivered jobs need nothing, because queues read the log through `UnerasedLog`, which hides them. The cancellations need
+ * not be stored first, since a later leader skips these jobs anyway.
+ */
+export async function whenJobsAreCancelled(
+  context: KeyContext,
+  request: RequestOf<typeof eraseKeys>,
+  response: Response,
+): Promise<Response> {
+  const partitions = response.partitions.map(async (result, p) => {
+    const target = request.partitions[p]!
+    const erasures = result.items.flatMap((item, i) =>
+      isCommitted(item) ? [{ key: target.items[i]!.key, offset: item.baseOffset }] : [],
+    )
+    try {
+      if (erasures.length > 0) await cancelJobsOfPartition(context, target, erasures)
+      return result
+    } catch (thrown) {
+      return unconfirmed(result, toPartitionError(thrown))
+    }
+  })
+  return { partitions: await Promise.all(partitions) }
+}
+
+/** @throws VltavaError KEY_INDEX_LOADING, STORAGE_ERROR */
+async function cancelJobsOfPartition(
+  { registry, shares, jobErrors }: KeyContext,
+  partition: TopicPartition,
+  erasures: readonly CommittedErasure[],
+): Promise<void> {
+  const index = registry.find(partitionKey(partition.topicId, partition.partition))?.keyIndex
+  if (!index) return
+  for (const host of shares.hostsOf(partition)) await cancelErasedJobs(host, index, erasures)
+  jobErrors.wake()
+}
+
+async function cancelErasedJobs(
+  host: SharePartitionHost,
+  index: KeyIndex,
+  erasures: readonly CommittedErasure[],
+): Promise<void> {
+  const delivered =
+    host.loaded?.core.state.ranges.filter(({ state }) => DELIVERED_STATES.includes(state)) ?? []
+  if (delivered.length === 0) return
+  for (const { key, offset } of erasures) {
+    const endOffset = Math.min(offset, delivered.at(-1)!.lastOffset + 1)
+    let startOffset = Math.max(delivered[0]!.firstOffset, index.log.logStartOffset)
+    while (startOffset < endOffset) {
+      const page = await index.history({ keys: [key], startOffset, endOffset, limit: PAGE_OFFSETS })
+      if (page === null) throw index.loadingError()
+      for (const each of page.offsets) cancelIfDelivered(host, each)
+      startOffset = page.endOffset
+    }
+  }
+}
+
+function cancelIfDelivered(host: SharePartitionHost, offset: Offset): void {
+  try {
+    if (!host.loaded?.core.cancel(offset, offset, DELIVERED_STATES)) return
+  } catch (error) {
+    // A share partition stores its jobs' states as ranges of offsets, and the cancellation would exceed their limit. That refusal happens
+    // only for a job that is not running. It is harmless, because the erased job is skipped when it is due.
+    if (error instanceof VltavaError) return
+    throw error
+  }
+  host.onChange()
+  host.notifyOfCancellations({ firstOffset: offset, lastOffset: offset })
+}
+
+/** Erasures are rare, so they poll, and the path of a follower's fetch stays as it is. */
+const READERS_POLL_INTERVAL_MS = 10
+
+/**
+ * Holds back the response to an erasure until its marker has reached the observers and standbys. They serve consumers, but no commit waits
+ * for them, so a read that follows the response could otherwise still get the erased records from them. One that the leader has not heard
+ * from is not waited for: if it was down, it serves no indexed topic before it has caught up.
+ */
+export async function whenReadersHaveMarkers(
+  { registry, tasks, environment: { clock } }: FeatureContext,
+  { partitions: targets }: RequestOf<typeof eraseKeys>,
+  response: Response,
+  deadlineMs: number,
+): Promise<Response> {
+  const partitions = response.partitions.map(async (result, p) => {
+    const committed = result.items.filter(isCommitted)
+    if (committed.length === 0) return result
+    const endOffset = Math.max(...committed.map(({ nextOffset }) => nextOffset))
+    const findBehind = (): readonly number[] | undefined =>
+      registry
+        .find(partitionKey(targets[p]!.topicId, targets[p]!.partition))
+        ?.leader?.observersBehind(endOffset)
+    let behind = findBehind()
+    while (behind !== undefined && behind.length > 0 && clock.monotonicMs() < deadlineMs) {
+      await tasks.sleep(READERS_POLL_INTERVAL_MS)
+      behind = tasks.isStopped ? undefined : findBehind()
+    }
+    if (behind?.length === 0) return result
+    const error =
+      behind === undefined
+        ? wireError('NOT_LEADER_OR_FOLLOWER')
+        : wireError(
+            'REQUEST_TIMED_OUT',
+            `The key is erased at the leader, but broker ${behind.join(' and ')}, an observer or standby, is behind and may still serve its records. Let it catch up or stop it, and erase again.`,
+          )
+    return unconfirmed(result, error)
+  })
+  return { partitions: await Promise.all(partitions) }
+}
+
+/** The share of the remaining time for which a standby waits. The rest lets its obstacle reach the client. */
+const STANDBY_WAIT_SHARE = 0.8
+const FENCE_CHECK_INTERVAL_MS = 100
+
+/**
+ * Holds back the response to an erasure until the consistent point of each running standby is past it. A recovery on a standby goes back to
+ * that point (ADR 111), and would otherwise bring back the key's records, timers and jobs.
+ */
+export async function whenPointsHaveMarkers(
+  context: FeatureContext,
+  response: Response,
+  deadlineMs: number,
+): Promise<Response> {
+  const running = (context.newestImage().standbys?.nodeIds ?? []).filter((id) => isRunning(context, id))
+  if (running.length === 0 || !response.partitions.some(({ items }) => items.some(isCommitted)))
+    return response
+  const obstacles = await Promise.all(running.map((id) => findObstacle(context, id, deadlineMs)))
+  const late = obstacles.findIndex((obstacle) => obstacle !== null)
+  if (late < 0) return response
+  const error = wireError(
+    'REQUEST_TIMED_OUT',
+    `The key is erased, but a recovery on standby ${running[late]} would bring it back, because its consistent point does not advance. Remove the cause or stop the standby, and erase again. ${obstacles[late]}`,
+  )
+  return { partitions: response.partitions.map((result) => unconfirmed(result, error)) }
+}
+
+async function findObstacle(
+  context: FeatureContext,
+  standbyId: NodeId,
+  deadlineMs: number,
+): Promise<string | null> {
+  const asked = askToAdvance(context, standbyId, deadlineMs)
+  // A standby behind a silent link never responds, and is waited for only until the controller has noticed that.
+  while (isRunning(context, standbyId)) {
+    const pause = settledWithin(context.environment.clock, [asked], FENCE_CHECK_INTERVAL_MS)
+    const obstacle = await Promise.race([asked, pause])
+    if (obstacle !== undefined) return obstacle
+  }
+  return null
+}
+
+function isRunning({ newestImage }: FeatureContext, standbyId: NodeId): boolean {
+  return newestImage().brokers.get(standbyId)?.fenced === false
+}
+
+async function askToAdvance(
+  { peers, environment }: FeatureContext,
+  standbyId: NodeId,
+  deadlineMs: number,
+): Promise<string | null> {
+  const timeoutMs = Math.max(1, Math.floor(deadlineMs - environment.clock.monotonicMs()))
+  const request = { timeoutMs: Math.floor(timeoutMs * STANDBY_WAIT_SHARE) }
+  try {
+    return (await peers.toBroker(standbyId, advanceStandbyPoint, request, { timeoutMs })).body.obstacle
+  } catch (error) {
+    if (!(error instanceof VltavaError)) throw error
+    // Erasures go on during a rolling upgrade, in which a standby may lack this request.
+    return error.code === 'UNSUPPORTED_VERSION' ? null : error.message
+  }
+}
+
+export function isCommitted({ outcome }: Result['items'][number]): boolean {
+  return outcome === 'stored' || outcome === 'duplicate'
+}
+
+/** Reports the committed erasures of a partition as `unknown`. */
+export function unconfirmed(result: Result, error: WireError): Result {
+  const items = result.items.map((item) =>
+    isCommitted(item) ? { ...item, outcome: 'unknown' as const, error } : item,
+  )
+  return { ...result, items }
 }

@@ -4,6 +4,7 @@
 //
 // A *marker* here is an erasure marker: the tombstone that an erasure appends, and that erases all earlier records of its key. The response
 // has the offset of each requested key's latest marker, and says for each requested record whether it is erased.
+
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { equalBytes } from '../../base/bytes.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
@@ -17,25 +18,26 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 import {
   INDEX_WAIT_MAX_MS,
   indexRequiredError,
-  type KeyServices,
+  type KeyContext,
   LOOKUPS_IN_FLIGHT_MAX,
   logChangedError,
   toLookupError,
-} from './key-requests.ts'
+} from './key-context.ts'
+import type { KeyLookup } from './key-lookup.ts'
 
 type Request = RequestOf<typeof findErasures>
 type RequestedRecord = Request['records'][number]
 type Response = ResponseOf<typeof findErasures>
 
 /** Confirms that this broker still leads the partition, because a deposed leader could lack a marker, and then searches the key index. */
-export async function handleFindErasures(services: KeyServices, request: Request): Promise<Response> {
-  const { registry, leadership } = services
+export async function handleFindErasures(context: KeyContext, request: Request): Promise<Response> {
+  const { registry, leadership } = context
   const hosted = registry.require(registry.keyOf(request.topicId, request.partition))
   const role = hosted.requireLeader()
   role.checkEpoch(request.currentLeaderEpoch)
-  if (hosted.keyIndex === null) throw indexRequiredError(services, request, 'An erasure')
+  if (hosted.keyIndex === null) throw indexRequiredError(context, request, 'An erasure')
   await leadership.confirm(role)
-  const response = await findMarkers(services, role, hosted.keyIndex, request).catch((thrown: unknown) => {
+  const response = await findMarkers(context, role, hosted.keyIndex, request).catch((thrown: unknown) => {
     throw fromWireError(toLookupError(thrown))
   })
   if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
@@ -52,7 +54,7 @@ export async function handleFindErasures(services: KeyServices, request: Request
  * `revision`.
  */
 async function findMarkers(
-  { indexes, environment, lookup }: KeyServices,
+  { indexes, environment, lookup }: KeyContext,
   role: LeaderRole,
   index: KeyIndex,
   { keys, records }: Request,
@@ -105,7 +107,7 @@ async function findMarkers(
  * offset (`read` is a number) proves nothing, because compaction may have removed the record.
  */
 async function isOfAnotherLog(
-  lookup: KeyServices['lookup'],
+  lookup: KeyLookup,
   role: LeaderRole,
   { offset, timestampMs, key }: RequestedRecord & { readonly key: Uint8Array },
 ): Promise<boolean> {

@@ -1,4 +1,5 @@
 // Handles the `get-keys` API: waits as `read` does, then looks up the latest record of each key below the high watermark.
+
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
@@ -14,17 +15,17 @@ import type { TopicCounters } from '../common/broker-counters.ts'
 import { ConnectionReads, requireReadyReplica, whenReplicaReady } from '../fetch/point-read.ts'
 import { readWithinBudget } from '../fetch/response-memory-budget.ts'
 import { requireSameLog } from '../partition/replica-read.ts'
-import type { IndexedReplica } from './key-lookup.ts'
 import {
   INDEX_WAIT_MAX_MS,
   indexRequiredError,
-  type KeyServices,
+  type KeyContext,
   LOOKUPS_IN_FLIGHT_MAX,
   logChangedError,
   requireKeyCount,
   requireKeyPartition,
   toLookupError,
-} from './key-requests.ts'
+} from './key-context.ts'
+import type { IndexedReplica } from './key-lookup.ts'
 
 type Request = RequestOf<typeof getKeys>
 type Response = Required<OutgoingMessage<ResponseOf<typeof getKeys>>>
@@ -60,11 +61,11 @@ interface PreparedPartition extends Omit<PartitionResponse, 'keys'> {
 }
 
 export class GetHandler {
-  readonly #services: KeyServices
+  readonly #context: KeyContext
   readonly #connectionReads = new ConnectionReads()
 
-  constructor(services: KeyServices) {
-    this.#services = services
+  constructor(context: KeyContext) {
+    this.#context = context
   }
 
   async handle(request: Request, connection: Connection, response: PendingResponse): Promise<Response> {
@@ -76,7 +77,7 @@ export class GetHandler {
     )
     const maxBytes = Math.min(RESPONSE_MAX_BYTES, (keyCount + 1) * RESERVED_BYTES_PER_KEY)
     const options = {
-      budget: this.#services.budget,
+      budget: this.#context.budget,
       connection,
       response,
       priority: 'tailing',
@@ -97,7 +98,7 @@ export class GetHandler {
     { maxWaitMs, linearizable }: Request,
     connection: Connection,
   ): Promise<PreparedPartition> {
-    const { registry, indexes, environment, leadership } = this.#services
+    const { registry, indexes, environment, leadership } = this.#context
     const { currentLeaderEpoch, after } = target
     const partition = registry.require(registry.keyOf(target.topicId, target.partition))
     // Pose as a read of the last record, because such a read waits until a new leader knows how much is committed.
@@ -117,7 +118,7 @@ export class GetHandler {
       while (index.coveredBelow < partition.highWatermark) await indexes.whenAdvanced(index, deadlineMs)
     if (leader?.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
     const { replica, tokenCheckResults: verdicts } = requireReadyReplica(partition, request)
-    if (index === null) throw indexRequiredError(this.#services, target, 'get')
+    if (index === null) throw indexRequiredError(this.#context, target, 'get')
     const { log, bounds, truncations } = replica
     const endOffset = bounds.highWatermark
     const committed = { offset: endOffset, leaderEpoch: log.epochs.epochAt(endOffset - 1) }
@@ -140,7 +141,7 @@ export class GetHandler {
       endOffset,
       lastStableOffset: bounds.lastStableOffset,
       requireIntact,
-      counters: this.#services.counters.topic(target.topicId),
+      counters: this.#context.counters.topic(target.topicId),
     }
     return {
       error: null,
@@ -156,7 +157,7 @@ export class GetHandler {
     maxBytes: number,
     { linearizable }: Request,
   ): Promise<Response> {
-    const { lookup, environment } = this.#services
+    const { lookup, environment } = this.#context
     const allReads = prepared.flatMap(({ reads }) => reads)
     let sizeBytes = 0
     let isFull = false
@@ -165,7 +166,7 @@ export class GetHandler {
       const { snapshot, key } = read
       const { log } = snapshot.replica
       try {
-        requireKeyPartition(this.#services, log, key)
+        requireKeyPartition(this.#context, log, key)
         const found = await lookup.latestRecord(snapshot, key, snapshot.endOffset, snapshot.lastStableOffset)
         snapshot.requireIntact()
         // The key may only seem absent: since the snapshot, it may have got a newer record, and retention may have deleted the older one.

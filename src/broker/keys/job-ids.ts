@@ -4,6 +4,7 @@
 //
 // A plain id has neither `unique` nor a delay. Any other job has a random send id, which tells a retry of the same send from another send.
 // A timer's `freeBelow` is the offset below which its id was free; a later record with that id makes the timer obsolete.
+
 import { toByteString } from '../../base/byte-string.ts'
 import { equalBytes } from '../../base/bytes.ts'
 import { stuckOffsets } from '../../core/queues/queue-progress.ts'
@@ -15,9 +16,14 @@ import { idleQueueError } from '../../model/queues/jobs.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { pollSlowestQueues } from '../queues/queue-progress-poll.ts'
 import { type JobTimer, type JobTimerRequest, requestJobTimers } from '../timers/job-timer-client.ts'
-import { blankResult, errorResult, type ItemRequest, type ItemResult } from './append-item.ts'
-import type { ItemSearch } from './item-search.ts'
-import type { JobIdServices, PartitionJobs, TimerResult } from './job-id-services.ts'
+import {
+  blankResult,
+  errorResult,
+  type ItemRequest,
+  type ItemResult,
+  type ItemSearch,
+} from './append-item.ts'
+import type { KeyContext, PartitionJobs, TimerResult } from './key-context.ts'
 
 /**
  * How long a partition of the timer topic is assumed to stay without delayed jobs for this topic. Only this leader adds the jobs of its
@@ -42,7 +48,7 @@ export interface JobItem {
 
 /** The state of the decisions for the jobs of one append request in one partition. */
 export class JobIds {
-  readonly #services: JobIdServices
+  readonly #context: KeyContext
   readonly #role: LeaderRole
   readonly #deadlineMs: number
   /** What all append requests for this partition share. */
@@ -60,17 +66,17 @@ export class JobIds {
   } | null = null
 
   /** Call `close` once all items are decided. */
-  constructor(services: JobIdServices, role: LeaderRole, deadlineMs: number) {
-    this.#services = services
+  constructor(context: KeyContext, role: LeaderRole, deadlineMs: number) {
+    this.#context = context
     this.#role = role
     this.#deadlineMs = deadlineMs
-    this.#shared = services.partitions.get(role) ?? {
+    this.#shared = context.partitionJobs.get(role) ?? {
       additions: new Map(),
       overlapping: new Set(),
       empty: null,
       plainIdsSkipUntilMs: 0,
     }
-    services.partitions.set(role, this.#shared)
+    context.partitionJobs.set(role, this.#shared)
     this.#overlapping = new Map(this.#shared.additions)
     this.#shared.overlapping.add(this.#overlapping)
   }
@@ -86,7 +92,7 @@ export class JobIds {
 
   /** Looks up the delayed jobs that have the ids of these items. Call before the index is searched. */
   async findTimers(all: readonly JobItem[]): Promise<void> {
-    const { environment } = this.#services
+    const { environment } = this.#context
     const shared = this.#shared
     // Unlike a plain id, a job with `unique` or a delay fails if its timer cannot be looked up.
     const hasOnlyPlainIds = all.every(({ sendId }) => sendId === null)
@@ -98,7 +104,7 @@ export class JobIds {
     // A request has a `freeBelow` only when a due timer publishes its job. That item would find its own timer, so it is not looked up.
     const items = all.filter(({ request }) => request.job?.freeBelow === null)
     const results = await requestJobTimers(
-      this.#services,
+      this.#context,
       items.map(({ request, id }) => ({ key: request.key, id })),
       this.#role.topicId,
       hasOnlyPlainIds ? Math.min(PLAIN_ID_LOOKUP_MS, Math.ceil(this.#remainingMs / 2)) : this.#remainingMs,
@@ -130,8 +136,8 @@ export class JobIds {
     if (items.length === 0) return
     const offsets = [...new Set(items.map(({ search }) => search!.original!.offset))]
     try {
-      await this.#services.shares.storeChanges(this.#role)
-      const [progress] = await pollSlowestQueues(this.#services, [this.#role], offsets)
+      await this.#context.shares.storeChanges(this.#role)
+      const [progress] = await pollSlowestQueues(this.#context, [this.#role], offsets)
       // Without a queue, the jobs wait for the first one.
       const unfinished = new Set(progress?.unfinished ?? offsets)
       for (const offset of offsets) if (!unfinished.has(offset)) this.#finished.add(offset)
@@ -195,7 +201,7 @@ export class JobIds {
   async #finishIfErased({ request: { key }, search }: JobItem): Promise<void> {
     const role = this.#role
     const { offset } = search!.original!
-    const index = this.#services.registry.find(partitionKey(role.topicId, role.partition))?.keyIndex
+    const index = this.#context.registry.find(partitionKey(role.topicId, role.partition))?.keyIndex
     // No erasure affects the records from `unerasedFrom` on.
     if (!index || offset >= index.unerasedFrom) return
     const marker = await index.latestErasure(key, { startOffset: offset + 1, endOffset: index.coveredBelow })
@@ -207,7 +213,7 @@ export class JobIds {
   }
 
   get #remainingMs(): number {
-    return Math.max(1, Math.ceil(this.#deadlineMs - this.#services.environment.clock.monotonicMs()))
+    return Math.max(1, Math.ceil(this.#deadlineMs - this.#context.environment.clock.monotonicMs()))
   }
 
   /** Stores the timer of a delayed job. Timers that are added without an `await` between them share their requests. */
@@ -226,13 +232,13 @@ export class JobIds {
   }
 
   async #sendAdditions(): Promise<readonly TimerResult[]> {
-    const { timers, leadership } = this.#services
+    const { timers, leadership } = this.#context
     const { requests } = this.#unsent!
     this.#unsent = null
     try {
       // A deposed leader may lack the id's latest record, and would store a timer that is obsolete from the start.
       await Promise.all([timers.prepare(), leadership.confirm(this.#role, this.#remainingMs)])
-      return await requestJobTimers(this.#services, requests, this.#role.topicId, this.#remainingMs)
+      return await requestJobTimers(this.#context, requests, this.#role.topicId, this.#remainingMs)
     } catch (thrown) {
       return requests.map(() => toVltavaError(thrown))
     }

@@ -1,14 +1,10 @@
 // Wires up the requests that work by key, and reports key indexes that are stalled or far behind. `append` stores records under a condition
-// or an id, `get-keys` reads the latest record of a key, and `erase-keys` erases all of its records. These requests share some components:
-// - `lookup` finds records through the key index.
-// - `leadership` proves that a leader had no successor when a request arrived, so that its response is not stale.
-// - `timerErasure` ends the timers of a key before its erasure, and `erasedJobs` cancels its delivered jobs afterwards.
-// - `requestDiskReserve` lets a partition's replicas write for a while into the disk space that is kept in reserve.
+// or an id, `get-keys` reads the latest record of a key, and `erase-keys` erases all of its records.
 //
 // The `KeyChecker` scans an existing topic before it gets a key index, to check that each key is in the partition that its hash selects.
 
 import { concatBytes } from '../../base/bytes.ts'
-import type { ResponseOf } from '../../formats/protocol/api.ts'
+import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { WireError } from '../../formats/protocol/error-schema.ts'
 import { confirmLeader } from '../../formats/protocol/keys/confirm-leader.ts'
 import { eraseKeys, findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
@@ -28,70 +24,74 @@ import {
 } from '../../security/acl/native-policy.ts'
 import type { KeyAccess, Permissions } from '../../security/acl/permissions.ts'
 import type { BrokerFeature, FeatureContext } from '../feature/broker-feature.ts'
-import { announceJobOutcomes } from '../queues/dead-letter-space.ts'
-import type { ErasedJobs } from '../queues/erased-jobs.ts'
-import type { TimerCoordinator } from '../timers/timer-coordinator.ts'
+import type { LeadershipConfirmer } from '../feature/leadership-confirmer.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { acceptLossCommand } from '../upkeep/record-loss.ts'
 import { handleAppend } from './append-flow.ts'
-import { handleErase } from './erase-flow.ts'
-import { whenReadersHaveMarkers } from './erasure-readers.ts'
-import { whenPointsHaveMarkers } from './erasure-standbys.ts'
+import type { ItemResult } from './append-item.ts'
+import {
+  handleErase,
+  whenJobsAreCancelled,
+  whenPointsHaveMarkers,
+  whenReadersHaveMarkers,
+} from './erase-flow.ts'
 import { handleFindErasures } from './find-erasures.ts'
 import { GetHandler } from './get-flow.ts'
 import { withoutHiddenQueues } from './job-ids.ts'
 import { KeyChecker } from './key-checker.ts'
+import type { KeyContext } from './key-context.ts'
 import { KeyLookup } from './key-lookup.ts'
-import type { KeyServices } from './key-requests.ts'
 import { TimerErasure } from './timer-erasure.ts'
 
 /** An index is reported as behind from this lag on, because it then takes noticeable time to catch up. */
 const LAG_REPORTED_MIN_RECORDS = 500_000
 
-export type KeysFeature = BrokerFeature & Pick<KeyServices, 'indexes' | 'lookup' | 'leadership' | 'jobs'>
+export interface KeysFeature extends BrokerFeature {
+  readonly indexes: KeyIndexes
+  readonly lookup: KeyLookup
+  readonly leadership: LeadershipConfirmer
+}
 
+type EraseResponse = ResponseOf<typeof eraseKeys>
+
+/** @param journal notes erasures in the object store, for a restore to repeat them */
 export function keysFeature(
-  context: FeatureContext,
-  parts: Pick<KeyServices, 'counters' | 'budget' | 'indexes' | 'leadership'> &
-    Pick<KeyServices['jobs'], 'shares'> & {
-      readonly timers: TimerCoordinator
-      readonly erasedJobs: Pick<ErasedJobs, 'afterErase'>
-      /** Notes erasures in the object store, for a restore to repeat them. */
-      readonly journal: ErasedJobs['afterErase']
-    },
+  feature: FeatureContext,
+  others: Omit<KeyContext, keyof FeatureContext | 'lookup' | 'partitionJobs'>,
+  journal: (request: RequestOf<typeof eraseKeys>, response: EraseResponse) => Promise<EraseResponse>,
 ): KeysFeature {
-  const { environment, registry } = context
-  const { indexes, leadership } = parts
-  const lookup = new KeyLookup(environment)
-  const requestDiskReserve: KeyServices['requestDiskReserve'] = ({ topicId, partition }) =>
-    announceJobOutcomes(context, { topicId, partition })
-  const jobs = { ...context, ...parts, leadership, partitions: new WeakMap() }
-  const services = { ...parts, jobs, environment, registry, lookup, leadership, requestDiskReserve }
-  const erasing = { ...services, timerErasure: new TimerErasure(context, services) }
+  const lookup = new KeyLookup(feature.environment)
+  const context: KeyContext = { ...feature, ...others, lookup, partitionJobs: new WeakMap() }
+  const { environment, registry, indexes, leadership } = context
+  const timerErasure = new TimerErasure(context)
   const checker = new KeyChecker(context)
-  const gets = new GetHandler(services)
+  const gets = new GetHandler(context)
   return {
     indexes,
     lookup,
     leadership,
-    jobs,
     addHandlers(router) {
       router.handle(append, appendPolicy, async ({ body, payload }, permissions) => ({
-        body: withoutHiddenQueues(await handleAppend(services, body, payload), (groupId) =>
+        body: withoutHiddenQueues(await handleAppend(context, body, payload), (groupId) =>
           permissions.may('describe', 'group', groupId),
         ),
       }))
       router.handle(eraseKeys, perPartition(ACTIONS.deleteRecords, { items: [] }), async ({ body }) => {
         const deadlineMs = environment.clock.monotonicMs() + body.timeoutMs
         // The jobs of an erased key are cancelled first, so that they do not wait for the object store.
-        const erased = await parts.erasedJobs.afterErase(body, await handleErase(erasing, body))
-        const journaled = await parts.journal(body, erased)
+        const erased = await whenJobsAreCancelled(
+          context,
+          body,
+          await handleErase(context, timerErasure, body),
+        )
+        const journaled = await journal(body, erased)
         const copied = await whenReadersHaveMarkers(context, body, journaled, deadlineMs)
         return { body: await whenPointsHaveMarkers(context, copied, deadlineMs) }
       })
       router.handle(
         findErasures,
         perRequest(ACTIONS.describeTopic, ({ topicId }) => ({ topicId })),
-        async ({ body }) => ({ body: await handleFindErasures(services, body) }),
+        async ({ body }) => ({ body: await handleFindErasures(context, body) }),
       )
       router.handle(getKeys, getKeysPolicy, ({ body, connection, response }) =>
         gets.handle(body, connection, response),
@@ -108,7 +108,7 @@ export function keysFeature(
  * A finding is a problem for the health check; a topic gets at most one of each kind. An index is stalled if it cannot be updated. On a
  * leader, that makes the partition refuse appends and gets once the index is no longer current.
  */
-function findProblems(indexes: KeyIndexes, registry: FeatureContext['registry']): Iterable<NodeFinding> {
+function findProblems(indexes: KeyIndexes, registry: PartitionRegistry): Iterable<NodeFinding> {
   const findings = new Map<string, NodeFinding>()
   for (const index of indexes.all) {
     const { topicId, partition } = index.log
@@ -142,8 +142,6 @@ function findProblems(indexes: KeyIndexes, registry: FeatureContext['registry'])
   }
   return findings.values()
 }
-
-type ItemResult = ResponseOf<typeof append>['partitions'][number]['items'][number]
 
 const REFUSED_ITEM: Readonly<Omit<ItemResult, 'error'>> = {
   outcome: 'refused',

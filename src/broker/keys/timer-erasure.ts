@@ -3,6 +3,7 @@
 // It takes two rounds if the key has timers. The first only learns how far each partition of the timer topic reaches, and the second
 // ends the timers below that offset. In between, this leader checks that the erasure is no duplicate. So a request that arrives late,
 // after a retry has completed the erasure, cannot end a timer that was written since.
+
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
@@ -14,16 +15,9 @@ import { KEYS_PER_REQUEST_MAX } from '../../model/keys.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { findCoordinatorTopic, TIMER_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import { PeerRequestBatcher } from '../cluster/peers.ts'
-import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { AppendTarget } from './append-flow.ts'
-import type { ItemRequest, ItemValidator } from './append-item.ts'
-import { ItemSearch } from './item-search.ts'
-import {
-  INDEX_WAIT_MAX_MS,
-  type KeyServices,
-  LOOKUPS_IN_FLIGHT_MAX,
-  logChangedError,
-} from './key-requests.ts'
+import { type ItemRequest, ItemSearch, type ItemValidator } from './append-item.ts'
+import { INDEX_WAIT_MAX_MS, type KeyContext, LOOKUPS_IN_FLIGHT_MAX, logChangedError } from './key-context.ts'
 
 /**
  * The longest wait for a key's timers to end, unless half of the request's timeout is less. The other keys of the request wait too, so the
@@ -55,14 +49,12 @@ interface Erasure {
 }
 
 export class TimerErasure {
-  readonly #context: FeatureContext
-  readonly #services: KeyServices
+  readonly #context: KeyContext
   readonly #queries: PeerRequestBatcher<Query, Answer, PartitionIndex>
   readonly #metadataReads: PeerRequestBatcher<null, null, null>
 
-  constructor(context: FeatureContext, services: KeyServices) {
+  constructor(context: KeyContext) {
     this.#context = context
-    this.#services = services
     this.#queries = new PeerRequestBatcher({
       send: (partition, queries) => this.#send(partition, queries),
       inFlightMax: REQUESTS_IN_FLIGHT_MAX,
@@ -93,7 +85,7 @@ export class TimerErasure {
       if (round > 1) await tasks.sleep(PAUSE_MS)
       // Confirm the leadership before the check for duplicates, because a deposed leader could miss the marker of a retry.
       if (round > 0)
-        await this.#services.leadership.confirm(target.role, target.deadlineMs - clock.monotonicMs())
+        await this.#context.leadership.confirm(target.role, target.deadlineMs - clock.monotonicMs())
       pending = await this.#withoutDuplicates(target, pending)
       const isAnswered = await this.#runRound(target, pending, deadlineMs)
       const isOver = !isAnswered || clock.monotonicMs() + PAUSE_MS >= deadlineMs || tasks.isStopped
@@ -102,9 +94,9 @@ export class TimerErasure {
         if (error !== null || isOver) errors.set(request, error ?? remainingError(open))
       pending = pending.filter(({ request }) => !errors.has(request))
     }
-    return (services, role, request, batch) => {
+    return (context, role, request, batch) => {
       if (errors.has(request)) throw errors.get(request)
-      return validate(services, role, request, batch)
+      return validate(context, role, request, batch)
     }
   }
 
@@ -141,7 +133,7 @@ export class TimerErasure {
       end += request.batchBytes
       const batch = payload.subarray(end - request.batchBytes, end)
       try {
-        const id = validate(this.#services, role, request, batch)
+        const id = validate(this.#context, role, request, batch)
         if (index === null || !index.isOpen) throw new VltavaError('KEY_INDEX_LOADING')
         const search = new ItemSearch({ replica: role, index }, { request, batch, id, sendId: null })
         const open = new Map(timers.partitions.map(({ partition }) => [partition, null]))
@@ -161,7 +153,7 @@ export class TimerErasure {
     { index, deadlineMs }: AppendTarget,
     erasures: readonly Erasure[],
   ): Promise<Erasure[]> {
-    const { indexes, lookup, environment } = this.#services
+    const { indexes, lookup, environment } = this.#context
     const untilMs = Math.min(deadlineMs, environment.clock.monotonicMs() + INDEX_WAIT_MAX_MS)
     do {
       while (!index!.isCurrent) await indexes.whenAdvanced(index!, untilMs)

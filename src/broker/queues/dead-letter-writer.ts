@@ -5,23 +5,22 @@
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
 import type { Backoff } from '../../base/backoff.ts'
-import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import type { TopicImage } from '../../core/metadata/cluster-image.ts'
+import { partitionOf, type TopicImage } from '../../core/metadata/cluster-image.ts'
 import { topicConfigOf } from '../../core/metadata/settings/topic-configs.ts'
 import { queueDeadLettersRefusal } from '../../core/metadata/settings/topic-rules.ts'
 import { DeadLetterBatch } from '../../core/queues/dead-letter-batch.ts'
 import type { OffsetRange, RecordRange } from '../../core/queues/record-ranges.ts'
 import type { SharePartition } from '../../core/queues/share-partition.ts'
 import { DETAIL_MAX_CHARACTERS } from '../../formats/protocol/error-schema.ts'
+import { expectDeadLetters } from '../../formats/protocol/queues/queue-retention-apis.ts'
 import { type RecordView, readRecords } from '../../formats/record/batch-reader.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { Offset } from '../../model/ids.ts'
+import { type Offset, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
-import { announceJobOutcomes } from './dead-letter-space.ts'
+import type { HostContext } from './share-context.ts'
 import type { ShareLogReader } from './share-log-reader.ts'
-import type { SharePartitionId } from './share-state-client.ts'
 import type { ShareStateWriter } from './share-state-writer.ts'
 
 /** The timeout grows from this value while writes are slow, because each write that times out may leave another copy of its letters. */
@@ -33,32 +32,32 @@ const RECORDS_PER_READ_MAX = 256
 /** An erased record gets no letter, because its error could quote it. */
 const ERASED = 'erased'
 
-export interface DeadLetterWriterOptions extends FeatureContext {
-  readonly warnings: RateLimitedLog
-  readonly id: SharePartitionId
-  readonly role: LeaderRole
-  /** The share partition's state, which knows the records that wait for a dead letter. */
-  readonly core: SharePartition
-  readonly reader: ShareLogReader
-  /** Stores that state at the group's coordinator. `confirm` forces a write even if nothing has changed. */
-  readonly stateWriter: ShareStateWriter
-  readonly onWritten: () => void
-}
-
 export class DeadLetterWriter {
   /** Why the last attempt failed; null if it succeeded. */
   lastError: string | null = null
-  readonly #options: DeadLetterWriterOptions
+  readonly #context: HostContext
+  /** The share partition's state, which knows the records that wait for a dead letter. */
+  readonly #core: SharePartition
+  readonly #reader: ShareLogReader
+  readonly #stateWriter: ShareStateWriter
   readonly #tasks: TaskScope
   readonly #loop: TaskLoop
   readonly #timeout: AdaptiveTimeout
 
-  constructor(options: DeadLetterWriterOptions) {
-    const { core, id, warnings } = options
-    this.#options = options
-    this.#timeout = new AdaptiveTimeout(options.environment.clock)
+  constructor(
+    context: HostContext,
+    core: SharePartition,
+    reader: ShareLogReader,
+    stateWriter: ShareStateWriter,
+  ) {
+    const { id, warnings } = context
+    this.#context = context
+    this.#core = core
+    this.#reader = reader
+    this.#stateWriter = stateWriter
+    this.#timeout = new AdaptiveTimeout(context.environment.clock)
     // Use a task scope of its own. Waking the share partition's scope would cut short its wait for the lease of the previous leader.
-    this.#tasks = options.tasks.child()
+    this.#tasks = context.tasks.child()
     const onFailure = (error: VltavaError): void => {
       this.lastError = error.message.slice(0, DETAIL_MAX_CHARACTERS)
       warnings.warn('dead-letters-not-written', { ...id, error })
@@ -71,18 +70,21 @@ export class DeadLetterWriter {
     })
   }
 
-  /** Call after every change of the share partition, including `onWritten`, and after every read. */
+  /** Call after every change of the share partition, including the writer's own, and after every read. */
   wake(): void {
-    if (!this.#options.core.hasDeadLetters) return
+    if (!this.#core.hasDeadLetters) return
     this.#tasks.wake()
     this.#loop.wake()
   }
 
   async #writeBatch(): Promise<void> {
-    const { environment, core, id, role, stateWriter, onWritten } = this.#options
+    const { environment, id, role, onChange } = this.#context
+    const core = this.#core
     const pending = core.pendingDeadLetters()
     // After a failure there may be nothing new to store. A write is still needed to learn of a new dead-letter topic, or a reset.
-    const stateError = await (this.lastError === null ? stateWriter.whenStored() : stateWriter.confirm())
+    const stateError = await (this.lastError === null
+      ? this.#stateWriter.whenStored()
+      : this.#stateWriter.confirm())
     if (stateError !== null) throw stateError
     const target = this.#requireTopic()
     const batch = new DeadLetterBatch({
@@ -102,7 +104,7 @@ export class DeadLetterWriter {
     }
     if (!batch.isEmpty) await this.#produce(target, batch.build())
     for (const { firstOffset, lastOffset } of written) core.onDeadLettersWritten(firstOffset, lastOffset)
-    onWritten()
+    onChange()
   }
 
   /** Resolves to the last offset that fit into the batch. */
@@ -121,10 +123,10 @@ export class DeadLetterWriter {
 
   /** Resolves to at least one of the consecutive records from the offset on; null stands for one that the log has lost. */
   async #read(offset: Offset, maxRecords: number): Promise<readonly (RecordView | typeof ERASED | null)[]> {
-    const { environment, role, reader, core } = this.#options
+    const { environment, role } = this.#context
     while (!this.#tasks.isStopped) {
       if (offset < role.log.logStartOffset) return [null]
-      const batch = reader.batchAt(offset, core.policy.isolation)
+      const batch = this.#reader.batchAt(offset, this.#core.policy.isolation)
       if (batch === null) {
         await this.#tasks.sleep(READ_POLL_MS)
         continue
@@ -137,8 +139,8 @@ export class DeadLetterWriter {
   }
 
   #requireTopic(): TopicImage {
-    const { newestImage, core, id } = this.#options
-    const name = core.policy.deadLetterTopic
+    const { newestImage, id } = this.#context
+    const name = this.#core.policy.deadLetterTopic
     if (name === null)
       throw new VltavaError(
         'INVALID_CONFIG',
@@ -162,12 +164,12 @@ export class DeadLetterWriter {
   }
 
   async #produce({ topicId, name, partitions }: TopicImage, batch: Uint8Array): Promise<void> {
-    const { peers, id, role } = this.#options
+    const { peers, id, role } = this.#context
     if (this.#tasks.isStopped) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
     const partition = id.partition % partitions.length
     // If retention waits for queues, a full disk is freed only as jobs are finished, and a failed job is finished only once its letter is
     // written. So this announces the letters to the replicas of their partition, which may then use the disk reserve for a while.
-    if (role.log.settings.retentionWaitsForQueues) announceJobOutcomes(this.#options, { topicId, partition })
+    if (role.log.settings.retentionWaitsForQueues) announceJobOutcomes(this.#context, { topicId, partition })
     const [error] = await this.#timeout.run(PRODUCE_TIMEOUT_MS, (timeoutMs) =>
       peers.produce([{ topicId, partition, batch }], { timeoutMs, transactionalId: null }),
     )
@@ -185,4 +187,25 @@ function losesRecordsOnlyToErasures({ log, limits }: LeaderRole): boolean {
     !log.settings.cleanupCompacts &&
     (Boolean(limits.keyPartition) || limits.topicName?.startsWith('retry.') === true)
   )
+}
+
+/** How long the log may use the disk reserve. Every attempt to write renews the grant, so it only has to outlast one slow write. */
+const RESERVE_GRANT_MS = 60_000
+
+/**
+ * A failed job is finished only once its dead letter is written, so a backlog that has filled the disks could never drain without space for
+ * letters (JOB-04). Any topic can take dead letters, and a follower cannot tell them from other records. So their writer announces them to
+ * every replica, which then lets that log use the disk reserve for a while. The results of jobs are announced in the same way.
+ * A notification that is lost is repeated with the next attempt.
+ */
+export function announceJobOutcomes({ peers, newestImage }: FeatureContext, target: TopicPartition): void {
+  for (const brokerId of partitionOf(newestImage(), target)?.replicas ?? [])
+    peers.notifyBroker(brokerId, expectDeadLetters, target)
+}
+
+export function onJobOutcomesAnnounced(
+  { registry }: FeatureContext,
+  { topicId, partition }: TopicPartition,
+): void {
+  registry.find(partitionKey(topicId, partition))?.log.grantDiskReserve('job-outcomes', RESERVE_GRANT_MS)
 }

@@ -1,5 +1,8 @@
-// The fetches that are parked at one share partition. They are served in the order of their arrival, and only as many are woken as there
-// are records, so one new record does not wake a hundred members (Q-17).
+// Decides whose turn it is: which parked fetch of a share partition is served, how many records it may take, and with which partition a
+// member's fetch begins.
+//
+// The fetches that are parked at one share partition are served in the order of their arrival, and only as many are woken as there are
+// records, so one new record does not wake a hundred members (Q-17).
 //
 // A watching fetch acquires nothing. Its response only notifies the member that there are records, which the member then fetches. A slot is
 // a member's capacity to start one more job. Under a concurrency or rate limit, the free slots decide how many permits the partition
@@ -9,7 +12,6 @@
 // permission to deliver one job.
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Clock } from '../../base/clock.ts'
-import type { MemberDemand } from './fair-share.ts'
 
 /** A notified member may have become busy, or gone. If it has not acquired a record after this long, the next member is notified. */
 const NOTIFICATION_TIMEOUT_MS = 50
@@ -112,5 +114,102 @@ export class FetchTurns {
   end(): void {
     for (const fetch of this.#parked) fetch.tryComplete()
     this.#notificationTimer.cancel()
+  }
+}
+
+/** A member whose wait has just ended is expected back within this time. Records that it takes this close together are one burst. */
+const BURST_MS = 50
+
+/** Whether a member is waiting for records at this broker, and how many it has just got. */
+export class MemberDemand {
+  /** How many of the member's fetches are parked, which means that they wait at this broker for records. */
+  #parkedCount = 0
+  #expectedUntilMs = Number.NEGATIVE_INFINITY
+  #burstEndMs = Number.NEGATIVE_INFINITY
+  #burstCount = 0
+
+  isIdle(nowMs: number): boolean {
+    return this.#parkedCount > 0 || nowMs < this.#expectedUntilMs
+  }
+
+  burstCount(nowMs: number): number {
+    return nowMs < this.#burstEndMs ? this.#burstCount : 0
+  }
+
+  onParked(): void {
+    this.#parkedCount++
+  }
+
+  onUnparked(nowMs: number): void {
+    this.#parkedCount--
+    this.#expectedUntilMs = nowMs + BURST_MS
+  }
+
+  onAcquired(count: number, nowMs: number): void {
+    if (count === 0) return
+    this.#burstCount = this.burstCount(nowMs) + count
+    if (nowMs >= this.#burstEndMs) this.#burstEndMs = nowMs + BURST_MS
+  }
+}
+
+/**
+ * Spreads a burst of records over the idle members of a queue. It only makes a fetch smaller and never holds one back, so a member that
+ * does not come for its share costs the others some round trips at most.
+ *
+ * How many of the waiting records `member` may take; Infinity if no other member is idle. It may take enough to draw level with the idle
+ * members in this burst, and at least an equal part of the waiting records. For example, 9 records wait, and two other members are idle.
+ * `member` may take 3. If the other two have just got 6 each, and `member` none, it may take 7, which is a third of all 21.
+ */
+export function fairShare(
+  member: MemberDemand,
+  members: Iterable<MemberDemand>,
+  waitingCount: number,
+  nowMs: number,
+): number {
+  let memberCount = 0
+  let total = waitingCount
+  for (const one of members) {
+    if (one !== member && !one.isIdle(nowMs)) continue
+    memberCount++
+    total += one.burstCount(nowMs)
+  }
+  if (memberCount <= 1) return Number.POSITIVE_INFINITY
+  return Math.ceil(Math.max(total / memberCount - member.burstCount(nowMs), waitingCount / memberCount, 1))
+}
+
+/** For this long, fetches may pass over a partition that has yet to request permits, and use the spare ones of another. */
+const PASS_OVER_MAX_MS = 500
+
+/**
+ * Chooses the partition with which the fetches of a queue's member (a worker) begin, so that a partition with a backlog does not starve the
+ * others. The rotation moves only when a fetch delivers records. If empty fetches moved it too, then with two partitions and every second
+ * fetch empty, all fetches that get records would begin with the same partition.
+ *
+ * In a queue with a concurrency or rate limit, each delivery needs a permit, which the partition's leader requests from the coordinator. A
+ * fetch *passes over* a partition that has yet to request its permits if it takes the records of a later one instead. The rotation then
+ * stays where it is.
+ */
+export class PartitionRotation {
+  #first = 0
+  #passedOverAtMs: number | null = null
+
+  /** The position of the first partition. It only grows, so take it modulo the number of partitions. */
+  get first(): number {
+    return this.#first
+  }
+
+  /** False from `PASS_OVER_MAX_MS` after the first passing over until the rotation moves, so that the partition does get its turn. */
+  mayPassOver(nowMs: number): boolean {
+    return this.#passedOverAtMs === null || nowMs < this.#passedOverAtMs + PASS_OVER_MAX_MS
+  }
+
+  onPassedOver(nowMs: number): void {
+    this.#passedOverAtMs ??= nowMs
+  }
+
+  /** @param position of the partition, counted like `first` */
+  moveTo(position: number): void {
+    this.#first = Math.max(this.#first, position)
+    this.#passedOverAtMs = null
   }
 }

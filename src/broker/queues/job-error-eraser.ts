@@ -5,6 +5,7 @@
 // finishes the work of any earlier one.
 //
 // A *pass* checks all queues of one partition that this broker leads. A *letter* is a dead letter, or a copy of one that is replayed.
+
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { TaskLoop } from '../../base/async/task-scope.ts'
 import { offsetsWithErrors } from '../../core/queues/job-history.ts'
@@ -18,8 +19,7 @@ import type { Partition } from '../partition/partition.ts'
 import { mayHaveLostLetters } from '../upkeep/stored-letters.ts'
 import type { JobInspector } from './job-inspector.ts'
 import { pollQueues } from './queue-progress-poll.ts'
-import { type JobsContext, viewSharePartition } from './share-partition-view.ts'
-import { withLoadedHost } from './with-loaded-host.ts'
+import { type JobsContext, viewIfExists, withLoadedHost } from './share-partition-access.ts'
 
 const IDLE_MS = 60_000
 /** Erasures that follow each other this closely share a pass. It is also the pause after a failure. */
@@ -109,10 +109,7 @@ export class JobErrorEraser {
   async #eraseErrors(role: LeaderRole, groupIds: readonly string[]): Promise<void> {
     for (const groupId of groupIds) {
       const id = { groupId, topicId: role.topicId, partition: role.partition }
-      const view = await viewSharePartition(this.#context, id).catch((thrown: unknown) => {
-        if (thrown instanceof VltavaError && thrown.code === 'GROUP_ID_NOT_FOUND') return null
-        throw thrown
-      })
+      const view = await viewIfExists(this.#context, id)
       if (view === null) continue
       const gone = await this.#findGone(role, [view.current, view.stored()].flatMap(offsetsWithErrors))
       if (gone.length === 0) continue

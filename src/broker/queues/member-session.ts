@@ -3,40 +3,37 @@
 // When a session ends, its locks end in one of two ways. With `release`, as after a lost connection, each delivery counts as an attempt.
 // With `return`, as after an orderly close, it does not.
 //
-// A lock is a member's exclusive right to a job. A *host* is the object that serves one share partition at its leader.
-import type { Clock } from '../../base/clock.ts'
+// A lock is a member's exclusive right to a job. It lasts until the member acknowledges the job, its session ends or the lock expires.
+// A *host* is the object that serves one share partition at its leader.
+
+import { totalBytes } from '../../base/bytes.ts'
 import type { ShareAcknowledgement } from '../../core/queues/deliveries.ts'
+import { lengthOf } from '../../core/queues/record-ranges.ts'
 import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
 import type { PendingResponse } from '../../io/net/pending-response.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import { PartitionMap, type TopicPartition } from '../../model/ids.ts'
+import { PartitionMap, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { SHARE_FETCHES_PER_SESSION_MAX, SHARE_PRIORITIES_MAX } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
+import type { TopicCounters } from '../common/broker-counters.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import { FetchWindow } from '../fetch/fetch-sessions.ts'
-import type { FetchConnection, ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
-import { MemberDemand } from './fair-share.ts'
-import { PartitionRotation } from './partition-rotation.ts'
-import { type FetchTarget, failedPartition, ShareFetch } from './share-fetch.ts'
-import { noLocksError, type ShareContext, type SharePartitionHost } from './share-partition-host.ts'
-import type {
-  ShareFetchPartitionResult,
-  ShareFetchRequest,
-  ShareFetchResult,
-  ShareMember,
-  ShareSession,
-} from './share-sessions-api.ts'
+import type { FetchConnection } from '../fetch/response-memory-budget.ts'
+import { MemberDemand, PartitionRotation } from './fetch-turns.ts'
+import type { ShareContext } from './share-context.ts'
+import {
+  type FetchTarget,
+  failedPartition,
+  ShareFetch,
+  type ShareFetchPartitionResult,
+  type ShareFetchRequest,
+  type ShareFetchResult,
+} from './share-fetch.ts'
+import { noLocksError, type SharePartitionHost } from './share-partition-host.ts'
 
-export interface MemberSessionOptions extends ShareMember, Pick<ShareContext, 'memory'> {
-  readonly clock: Clock
-  readonly budget: ResponseMemoryBudget
-  readonly connection: FetchConnection
-  /** Loads the share partition if needed. Throws unless this broker leads the partition, and has the memory. */
-  readonly hostOf: (partition: TopicPartition) => SharePartitionHost
-  readonly requireLeader: (partition: TopicPartition) => void
-  readonly newLockId: () => number
-  readonly onFetched: (request: ShareFetchRequest, result: ShareFetchResult) => void
-  readonly onClosed: () => void
+export interface ShareMember {
+  readonly groupId: string
+  readonly memberId: string
 }
 
 /**
@@ -45,13 +42,17 @@ export interface MemberSessionOptions extends ShareMember, Pick<ShareContext, 'm
  */
 type Attachment = Pick<FetchTarget, 'host' | 'sessionWrite'>
 
-export class MemberSession implements ShareSession {
+export class MemberSession {
   readonly connection: FetchConnection
   /** The time in which the broker may *push*: repeat the member's fetch on its behalf, and send further responses. */
   readonly window: FetchWindow
   /** Tells the member that jobs which it holds were cancelled. null for Kafka's protocol, which cannot notify a member. */
   onCancelled: ((jobs: CancelledJobs) => void) | null = null
-  readonly #options: MemberSessionOptions
+  readonly #context: ShareContext
+  readonly #memberId: string
+  /** Loads the share partition if needed. Throws unless this broker leads the partition, and has the memory. */
+  readonly #hostOf: (partition: TopicPartition) => SharePartitionHost
+  readonly #onClosed: () => void
   readonly #attachments = new PartitionMap<Attachment>()
   readonly #hosts = new Set<SharePartitionHost>()
   readonly #fetches = new Set<ShareFetch>()
@@ -65,10 +66,19 @@ export class MemberSession implements ShareSession {
   #removeCloseListener: () => void = () => {}
   #isClosed = false
 
-  constructor(options: MemberSessionOptions) {
-    this.#options = options
-    this.connection = options.connection
-    this.window = new FetchWindow(options.clock)
+  constructor(
+    context: ShareContext,
+    memberId: string,
+    connection: FetchConnection,
+    hostOf: (partition: TopicPartition) => SharePartitionHost,
+    onClosed: () => void,
+  ) {
+    this.#context = context
+    this.#memberId = memberId
+    this.#hostOf = hostOf
+    this.#onClosed = onClosed
+    this.connection = connection
+    this.window = new FetchWindow(context.environment.clock)
   }
 
   get isClosed(): boolean {
@@ -86,7 +96,7 @@ export class MemberSession implements ShareSession {
 
   /**
    * Starts a fetch. That ends any push, and with `freeSlots` 0 also the parked fetches of the same priority, because the member can start
-   * no more jobs.
+   * no more jobs. It resolves with no partitions at the timeout, or when the session closes.
    */
   fetch(request: ShareFetchRequest, response: PendingResponse | null): Promise<ShareFetchResult> {
     if (this.#isClosed) return Promise.resolve({ partitions: [], hasMore: false })
@@ -109,28 +119,24 @@ export class MemberSession implements ShareSession {
         failed.push(failedPartition(partition, toPartitionError(thrown)))
       }
     }
-    const { clock, budget, connection, memberId, newLockId } = this.#options
     return new Promise((resolve) => {
       const onComplete = (result: ShareFetchResult, deliveryWrites: readonly Promise<void>[]): void => {
         this.#fetches.delete(fetch)
         const finish = (): ShareFetchResult => {
-          this.#options.onFetched(request, result)
+          this.#countTraffic(request, result)
           return result
         }
         resolve(deliveryWrites.length === 0 ? finish() : Promise.all(deliveryWrites).then(finish))
       }
-      const fetch = new ShareFetch({
-        clock,
-        budget,
-        connection,
+      const fetch = new ShareFetch(this.#context, {
+        connection: this.connection,
         response,
-        memberId,
+        memberId: this.#memberId,
         demand: this.#demand,
         request,
         targets,
         rotation,
         failed,
-        newLockId,
         onComplete,
       })
       this.#fetches.add(fetch)
@@ -139,26 +145,28 @@ export class MemberSession implements ShareSession {
   }
 
   /**
-   * Resolves to null once the acknowledgements are stored, or else to the error. A session that never fetched the partition has no locks
-   * there.
+   * Applies all of the acknowledgements now, or none. They must ascend without overlap. Resolves once they are stored, and never rejects.
+   * A session that never fetched the partition has no locks there.
    * @param mayWait whether the write that stores accepted jobs may be delayed briefly, so that later acknowledgements can share it
+   * @returns null, or INVALID_RECORD_STATE, INVALID_REQUEST, NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_ID, BROKER_FENCED, REQUEST_TIMED_OUT
    */
   acknowledge(
     partition: TopicPartition,
     acknowledgements: readonly ShareAcknowledgement[],
     mayWait = false,
   ): Promise<VltavaError | null> {
-    const { memberId, requireLeader } = this.#options
     const host = this.#attachments.get(partition.topicId, partition.partition)?.host
-    if (host !== undefined && !this.#isClosed) return host.acknowledge(memberId, acknowledgements, mayWait)
+    if (host !== undefined && !this.#isClosed)
+      return host.acknowledge(this.#memberId, acknowledgements, mayWait)
     try {
-      requireLeader(partition)
+      this.#context.registry.require(partitionKey(partition.topicId, partition.partition)).requireLeader()
       return Promise.resolve(noLocksError())
     } catch (thrown) {
       return Promise.resolve(toVltavaError(thrown))
     }
   }
 
+  /** null if the session has not fetched from the partition. */
   lockDurationMs({ topicId, partition }: TopicPartition): number | null {
     return this.#attachments.get(topicId, partition)?.host.policy?.lockDurationMs ?? null
   }
@@ -166,7 +174,7 @@ export class MemberSession implements ShareSession {
   close(how: 'release' | 'return'): void {
     if (this.#isClosed) return
     this.#end(how)
-    this.#options.onClosed()
+    this.#onClosed()
   }
 
   /** If `how` is null, the locks stay for the member's next session. */
@@ -176,6 +184,28 @@ export class MemberSession implements ShareSession {
     this.#removeCloseListener()
     for (const fetch of this.#fetches) fetch.complete()
     for (const host of this.#hosts) this.#detach(host, how)
+  }
+
+  #countTraffic(request: ShareFetchRequest, result: ShareFetchResult): void {
+    if (request.isPush && result.partitions.length === 0) return
+    for (const partition of request.partitions) {
+      const counters = this.#countersOf(partition)
+      if (counters !== null) counters.fetchRequests++
+    }
+    for (const partition of result.partitions) {
+      const counters = this.#countersOf(partition)
+      if (counters === null) continue
+      // A batch may also hold the records of other members.
+      for (const range of partition.acquired) counters.messagesOut += lengthOf(range)
+      counters.bytesOut += totalBytes(partition.batches)
+      if (partition.error !== null) counters.failedFetchRequests++
+    }
+  }
+
+  /** Requests for partitions that are not hosted here must not create counters. */
+  #countersOf({ topicId, partition }: TopicPartition): TopicCounters | null {
+    const { registry, counters } = this.#context
+    return registry.find(partitionKey(topicId, partition)) === null ? null : counters.topic(topicId)
   }
 
   #rotationOf({ priority = 0 }: ShareFetchRequest): PartitionRotation {
@@ -188,13 +218,13 @@ export class MemberSession implements ShareSession {
     const known = this.#attachments.get(partition.topicId, partition.partition)
     if (known?.host.endError === null) return known
     if (known !== undefined) this.#detach(known.host, null)
-    const { memory, hostOf } = this.#options
+    const { memory } = this.#context
     if (memory.usedBytes >= memory.limitBytes)
       throw new VltavaError(
         'SHARE_SESSION_LIMIT_REACHED',
         `The share partitions of this broker use up their memory budget of ${memory.limitBytes} bytes. Stop other workers, or give the brokers more memory.`,
       )
-    return this.#attach(hostOf(partition))
+    return this.#attach(this.#hostOf(partition))
   }
 
   #attach(host: SharePartitionHost): Attachment {
@@ -202,7 +232,7 @@ export class MemberSession implements ShareSession {
     this.#attachments.set(host.id, attachment)
     this.#hosts.add(host)
     host.turns.members.add(this.#demand)
-    this.#options.memory.usedBytes += MEMORY_BYTES_PER_ITEM.sessionPartition
+    this.#context.memory.usedBytes += MEMORY_BYTES_PER_ITEM.sessionPartition
     return attachment
   }
 
@@ -211,7 +241,7 @@ export class MemberSession implements ShareSession {
     this.#hosts.delete(host)
     host.turns.members.delete(this.#demand)
     host.turns.stopExpecting(this.#demand)
-    this.#options.memory.usedBytes -= MEMORY_BYTES_PER_ITEM.sessionPartition
-    host.detachSession(this.#options.memberId, how)
+    this.#context.memory.usedBytes -= MEMORY_BYTES_PER_ITEM.sessionPartition
+    host.detachSession(this.#memberId, how)
   }
 }

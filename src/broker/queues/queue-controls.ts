@@ -6,38 +6,26 @@
 //
 // A slot is a member's capacity to start one more job. Spare permits are those beyond the free slots. With them, the next job can start
 // without waiting for a write.
+
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { ConfigMap } from '../../core/metadata/settings/topic-configs.ts'
 import { HeldPermits, type PermitDemand } from '../../core/queues/held-permits.ts'
 import type { SharePartition } from '../../core/queues/share-partition.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { Offset } from '../../model/ids.ts'
 import { hasLimits, type PermitGrant, type PermitReport } from '../../model/queues/permits.ts'
 import { QUEUE_PAUSED_CONFIG } from '../../model/queues/queue-config.ts'
 import type { ShareHold } from '../../model/queues/share-state.ts'
-import type { FeatureContext } from '../feature/broker-feature.ts'
-import type { FetchTurns } from './fetch-turns.ts'
+import type { HostContext } from './share-context.ts'
 import type { ShareStateWriter } from './share-state-writer.ts'
 
 /** The interval of writes while this broker's metadata and the coordinator disagree about whether the queue is paused. */
 const PAUSE_POLL_MS = 250
 const NEVER = Number.POSITIVE_INFINITY
 
-export interface QueueControlsOptions extends Pick<FeatureContext, 'environment' | 'image'> {
-  readonly groupId: string
-  readonly core: SharePartition
-  readonly stateWriter: Pick<ShareStateWriter, 'isIdle' | 'requestWrite'>
-  /** Whether an earlier leader of the partition may still deliver records. That holds until `onPredecessorStopped` is called. */
-  readonly hasPredecessor: boolean
-  readonly readableEndOffset: () => Offset
-  readonly hasSessions: () => boolean
-  readonly turns: Pick<FetchTurns, 'freeSlots'>
-  /** Called if the coordinator has been silent for so long that it may grant this partition's locks and permits to others. */
-  readonly onExpired: (error: VltavaError) => void
-}
-
 export class QueueControls {
-  readonly #options: QueueControlsOptions
+  readonly #context: HostContext
+  readonly #core: SharePartition
+  readonly #stateWriter: ShareStateWriter
   readonly #timer: WakeTimer
   /** The permits that this partition holds; null if the queue has no limit, or while an earlier leader may still deliver. */
   #permits: HeldPermits | null = null
@@ -49,11 +37,19 @@ export class QueueControls {
   #priority: number | undefined
   #isStopped = false
 
-  constructor(options: QueueControlsOptions) {
-    const { environment, image, groupId, hasPredecessor } = options
-    this.#options = options
+  /** @param hasPredecessor whether an earlier leader may still deliver records. That holds until `onPredecessorStopped` is called. */
+  constructor(
+    context: HostContext,
+    core: SharePartition,
+    stateWriter: ShareStateWriter,
+    hasPredecessor: boolean,
+  ) {
+    const { environment, image, id } = context
+    this.#context = context
+    this.#core = core
+    this.#stateWriter = stateWriter
     this.#timer = new WakeTimer(environment.clock, () => this.update())
-    this.#configs = image().groupConfigs.get(groupId)
+    this.#configs = image().groupConfigs.get(id.groupId)
     this.#hasPredecessor = hasPredecessor
     this.#followPolicy()
   }
@@ -63,7 +59,7 @@ export class QueueControls {
    * deliveries are stored, a crash before the write would cost the finished job an attempt.
    */
   get needsPromptWrites(): boolean {
-    const { policy, persistsDeliveries } = this.#options.core
+    const { policy, persistsDeliveries } = this.#core
     const { ordersByKey, concurrencyLimit } = policy
     return persistsDeliveries || ordersByKey === true || concurrencyLimit !== undefined
   }
@@ -79,8 +75,8 @@ export class QueueControls {
 
   /** The number of records that could be delivered now, given enough permits. */
   get readyCount(): number {
-    const { core, readableEndOffset, hasSessions } = this.#options
-    return hasSessions() ? core.readyCount(readableEndOffset()) : 0
+    const { readableEndOffset, hasSessions } = this.#context
+    return hasSessions() ? this.#core.readyCount(readableEndOffset()) : 0
   }
 
   /**
@@ -94,7 +90,8 @@ export class QueueControls {
 
   /** Which policy of the queue keeps the waiting records back on purpose, if any. Operators see it in the queue's description. */
   get hold(): ShareHold | undefined {
-    const { core, readableEndOffset } = this.#options
+    const { readableEndOffset } = this.#context
+    const core = this.#core
     if (core.policy.isPaused) return { reason: 'paused' }
     if (this.permitWait !== 'turn') return core.keyOrderHold(readableEndOffset()) ?? undefined
     const isRate = this.rateDueMs !== null || core.policy.concurrencyLimit === undefined
@@ -106,33 +103,34 @@ export class QueueControls {
    * after every change of the share partition.
    */
   update(): void {
-    const { core, stateWriter, onExpired } = this.#options
+    const { end } = this.#context
     const permits = this.#permits
     const isPauseOutdated =
-      (this.#configs?.get(QUEUE_PAUSED_CONFIG) === 'true') !== (core.policy.isPaused ?? false)
+      (this.#configs?.get(QUEUE_PAUSED_CONFIG) === 'true') !== (this.#core.policy.isPaused ?? false)
     if (this.#isStopped || (permits === null && !isPauseOutdated)) return
     const nowMs = this.#nowMs
     const expiresAtMs = this.#expiresAtMs
+    // The coordinator has been silent for so long that it may grant this partition's locks and permits to others.
     if (nowMs >= expiresAtMs) {
       const detail = `The queue's coordinator has not responded in time, so the leader ends all locks to keep the queue's limits. Check "vltava cluster health".`
-      onExpired(new VltavaError('NOT_LEADER_OR_FOLLOWER', detail))
+      end(new VltavaError('NOT_LEADER_OR_FOLLOWER', detail))
       return
     }
     this.#timer.arm(expiresAtMs)
-    if (!stateWriter.isIdle) return
+    if (!this.#stateWriter.isIdle) return
     const demand = this.#demand
     this.#timer.arm(demand.untilMs)
     const writeAtMs = Math.min(
       isPauseOutdated ? this.#confirmedAtMs + PAUSE_POLL_MS : NEVER,
       permits?.nextReportMs(demand) ?? NEVER,
     )
-    if (writeAtMs <= nowMs) stateWriter.requestWrite()
+    if (writeAtMs <= nowMs) this.#stateWriter.requestWrite()
     else this.#timer.arm(writeAtMs)
   }
 
   /** Returns what the write reports about permits. */
   onWriteStarted(): PermitReport | undefined {
-    this.#options.core.order?.onWriteStarted()
+    this.#core.order?.onWriteStarted()
     const report = this.#isStopped ? undefined : this.#permits?.report(this.#demand, this.#nowMs)
     // A report can shorten the timeout, and nothing calls `update` if its response is lost.
     if (report !== undefined) this.#timer.arm(this.#expiresAtMs)
@@ -143,7 +141,7 @@ export class QueueControls {
   /** Takes the permits that a write's response has granted. Call it once the core has the policy of that response. */
   onWriteConfirmed(grant: PermitGrant | undefined): void {
     this.#confirmedAtMs = this.#nowMs
-    this.#options.core.order?.onWriteConfirmed()
+    this.#core.order?.onWriteConfirmed()
     if (grant !== undefined) this.#permits?.onGrant(grant, this.#confirmedAtMs)
     this.#followPolicy()
   }
@@ -151,7 +149,7 @@ export class QueueControls {
   /** The core counts its `permitCount` down as it delivers records. This takes the same number from the held permits. */
   onAcquired(): void {
     const permits = this.#permits
-    const { permitCount } = this.#options.core
+    const { permitCount } = this.#core
     if (permits !== null && permitCount < permits.count) permits.use(permits.count - permitCount)
   }
 
@@ -168,7 +166,7 @@ export class QueueControls {
   onSlotsOffered(slotCount: number): number {
     if (this.#permits === null) return slotCount
     if (slotCount > 0) this.#permits.requestNow()
-    else if (this.#options.turns.freeSlots(1).count === 0) this.#permits.requestAfterOthers(this.#nowMs)
+    else if (this.#context.turns.freeSlots(1).count === 0) this.#permits.requestAfterOthers(this.#nowMs)
     // If a limit is reached, every partition of the fetch requests permits, and the coordinator decides whose turn it is.
     return this.permitWait === 'turn' ? Number.POSITIVE_INFINITY : slotCount - this.readyCount
   }
@@ -180,7 +178,7 @@ export class QueueControls {
 
   /** The coordinator has announced that it will grant permits to the next write, so this starts one. */
   onPermitsOffered(): void {
-    if (this.#permits !== null) this.#options.stateWriter.requestWrite()
+    if (this.#permits !== null) this.#stateWriter.requestWrite()
   }
 
   onPredecessorStopped(): void {
@@ -189,11 +187,11 @@ export class QueueControls {
   }
 
   onImage(): void {
-    const { image, groupId, stateWriter } = this.#options
-    const configs = image().groupConfigs.get(groupId)
+    const { image, id } = this.#context
+    const configs = image().groupConfigs.get(id.groupId)
     if (configs === this.#configs) return
     this.#configs = configs
-    stateWriter.requestWrite()
+    this.#stateWriter.requestWrite()
   }
 
   stop(): void {
@@ -202,7 +200,7 @@ export class QueueControls {
   }
 
   get #nowMs(): number {
-    return this.#options.environment.clock.monotonicMs()
+    return this.#context.environment.clock.monotonicMs()
   }
 
   get #expiresAtMs(): number {
@@ -210,19 +208,18 @@ export class QueueControls {
   }
 
   get #lockCount(): number {
-    const { core } = this.#options
-    return core.policy.concurrencyLimit === undefined ? 0 : core.summary.acquiredCount
+    return this.#core.policy.concurrencyLimit === undefined ? 0 : this.#core.summary.acquiredCount
   }
 
   get #demand(): PermitDemand & { readonly untilMs: number } {
-    const { core, turns } = this.#options
+    const { turns } = this.#context
     const { readyCount } = this
     const { count: slotCount, untilMs } = turns.freeSlots(readyCount)
     return {
       lockCount: this.#lockCount,
       readyCount,
       slotCount,
-      hasLastAttempts: core.hasLastAttempts,
+      hasLastAttempts: this.#core.hasLastAttempts,
       untilMs,
     }
   }
@@ -232,7 +229,7 @@ export class QueueControls {
    * lease of an earlier leader has ended. That leader may still use its permits, or deliver an older record of a key.
    */
   #followPolicy(): void {
-    const { core } = this.#options
+    const core = this.#core
     const isLimited = hasLimits(core.policy)
     if (!isLimited) this.#permits = null
     else if (!this.#hasPredecessor) this.#permits ??= new HeldPermits(this.#nowMs)

@@ -29,7 +29,7 @@ type RequestedLog = Request['logs'][number]
  * @throws VltavaError
  */
 export async function pollSlowestQueues(
-  { peers, freshImage }: Pick<FeatureContext, 'peers' | 'freshImage'>,
+  { peers, freshImage }: FeatureContext,
   roles: readonly LeaderRole[],
   offsets?: readonly Offset[],
 ): Promise<(QueueProgress | null)[]> {
@@ -50,10 +50,7 @@ export async function pollSlowestQueues(
 }
 
 /** Resolves to the queues of the topic. @throws VltavaError */
-export async function pollQueues(
-  { peers, freshImage }: Pick<FeatureContext, 'peers' | 'freshImage'>,
-  topic: string,
-): Promise<string[]> {
+export async function pollQueues({ peers, freshImage }: FeatureContext, topic: string): Promise<string[]> {
   const responses = await Promise.all(
     Array.from(coordinatorsOf(await freshImage()), ([brokerId, shards]) =>
       peers.toBroker(brokerId, findQueues, { shards, topic }, REQUEST_OPTIONS),

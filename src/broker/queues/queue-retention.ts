@@ -2,14 +2,16 @@
 // group coordinators for the topic's slowest queue. If it has to keep expired records, it remembers that as a hold, for the health check.
 // Nothing is stored: a new leader polls again.
 
+import { operand, shellQuote } from '../../base/printable.ts'
 import { type QueueProgress, slowerQueue } from '../../core/queues/queue-progress.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
+import type { NodeFinding } from '../../model/problems.ts'
+import { WAIT_FOR_QUEUES } from '../../model/queues/queue-retention.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { QueueRetentionLimit } from '../upkeep/retention-check.ts'
 import { pollSlowestQueues } from './queue-progress-poll.ts'
-import type { HoldCause, RetentionHold } from './retention-holds.ts'
 import type { ShareManager } from './share-manager.ts'
 
 /**
@@ -17,6 +19,14 @@ import type { ShareManager } from './share-manager.ts'
  * object store, polls again.
  */
 const POLL_VALID_MS = 1_000
+
+/** Why a topic keeps records past its retention, and what an operator can do about it (JOB-05). */
+type HoldCause =
+  | { readonly reason: 'unfinished'; readonly groupId: string }
+  | { readonly reason: 'no-queue'; readonly groupId: null }
+  | { readonly reason: 'unknown'; readonly groupId: null; readonly error: string }
+
+type RetentionHold = HoldCause & { readonly topic: string; readonly recordCount: number }
 
 interface Poll {
   /** null if the topic has no queue, or the poll has failed. */
@@ -34,13 +44,13 @@ interface PartitionHold {
 
 export class QueueRetention implements QueueRetentionLimit {
   readonly #context: FeatureContext
-  readonly #shares: Pick<ShareManager, 'loadedPartitions'>
+  readonly #shares: ShareManager
   readonly #polls = new WeakMap<LeaderRole, Poll>()
   readonly #holds = new WeakMap<LeaderRole, PartitionHold>()
   /** The last poll, if it has failed. */
   #failedPoll: Poll | null = null
 
-  constructor(context: FeatureContext, shares: Pick<ShareManager, 'loadedPartitions'>) {
+  constructor(context: FeatureContext, shares: ShareManager) {
     this.#context = context
     this.#shares = shares
   }
@@ -122,4 +132,33 @@ export class QueueRetention implements QueueRetentionLimit {
 function holdCause(slowest: QueueProgress | null, error: string | null): HoldCause {
   if (slowest !== null) return { reason: 'unfinished', groupId: slowest.groupId }
   return error === null ? { reason: 'no-queue', groupId: null } : { reason: 'unknown', groupId: null, error }
+}
+
+/** The texts have no counts, so that the findings of all leaders of a topic merge. */
+export function holdFinding(hold: RetentionHold): NodeFinding {
+  const { topic } = hold
+  const common = { code: 'queue-holding-records', topics: [topic] } as const
+  const keeps = `Topic ${topic} keeps records past its retention, because`
+  if (hold.reason === 'unfinished')
+    return {
+      ...common,
+      message: `${keeps} queue ${JSON.stringify(hold.groupId)} has not finished them`,
+      advice:
+        'Start or add workers, or resume the queue, before the disks fill up. If nobody needs its jobs any more, delete the queue.',
+      command: `queue describe ${operand(shellQuote(hold.groupId))}`,
+      groups: [hold.groupId],
+      subject: { queue: hold.groupId },
+    }
+  if (hold.reason === 'no-queue')
+    return {
+      ...common,
+      message: `${keeps} it waits for queues and has none`,
+      advice: `Start a worker before the disks fill up. If nobody needs these records, set ${WAIT_FOR_QUEUES}=false on the topic, and retention deletes them.`,
+      command: `topic describe ${operand(shellQuote(topic))}`,
+    }
+  return {
+    ...common,
+    message: `${keeps} the progress of its queues is unknown`,
+    advice: `The next retention check tries again. It needs the controller and every group coordinator, and the last one failed: ${hold.error}`,
+  }
 }

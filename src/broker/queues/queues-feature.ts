@@ -7,27 +7,28 @@
 // - `findSlowestQueues`: a leader asks a coordinator which queue has finished the least of a log, so that retention can wait for it.
 // - `findQueues`: a leader asks a coordinator for the queues of a topic, to remove the error texts of erased jobs from their states.
 // - `expectDeadLetters`: a replica learns that dead letters or job results are coming, and lets them use the disk's reserved space.
+
 import { findQueues } from '../../formats/protocol/queues/find-queues.ts'
 import { expectDeadLetters, findSlowestQueues } from '../../formats/protocol/queues/queue-retention-apis.ts'
 import { offerPermits } from '../../formats/protocol/queues/share-peer-apis.ts'
 import type { BrokerFeature, FeatureContext } from '../feature/broker-feature.ts'
+import type { ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
 import type { GroupCoordinator } from '../groups/group-coordinator.ts'
 import { addQueueHandlers } from '../groups/native-queues.ts'
 import { readSlowestQueues, readTopicQueues } from '../groups/slowest-queues.ts'
-import { onJobOutcomesAnnounced } from './dead-letter-space.ts'
-import { ErasedJobs } from './erased-jobs.ts'
+import type { ListOffsetsHandler } from '../requests/list-offsets.ts'
+import { onJobOutcomesAnnounced } from './dead-letter-writer.ts'
 import { JobErrorEraser } from './job-error-eraser.ts'
 import { JobInspector } from './job-inspector.ts'
 import { addJobHandlers, addShareHandlers } from './native-shares.ts'
-import { QueueRetention } from './queue-retention.ts'
-import { holdFinding } from './retention-holds.ts'
-import { ShareManager, type ShareManagerOptions } from './share-manager.ts'
+import { holdFinding, QueueRetention } from './queue-retention.ts'
+import { ShareManager } from './share-manager.ts'
 
 export function queuesFeature(
   context: FeatureContext,
-  parts: Pick<ShareManagerOptions, 'budget' | 'listOffsets' | 'counters'> & {
-    readonly groups: GroupCoordinator
-  },
+  groups: GroupCoordinator,
+  budget: ResponseMemoryBudget,
+  listOffsets: ListOffsetsHandler,
 ): BrokerFeature & {
   /** Runs the share partitions that this broker leads, and the sessions of their workers. */
   readonly shares: ShareManager
@@ -40,33 +41,30 @@ export function queuesFeature(
   readonly inspector: JobInspector
   /** Removes the error texts of erased jobs, which may quote their records, from the stored states of queues. */
   readonly jobErrors: JobErrorEraser
-  /** Cancels the jobs of an erased key that a queue has delivered already. */
-  readonly erasedJobs: ErasedJobs
 } {
-  const shares = new ShareManager({ ...context, ...parts })
+  const shares = new ShareManager(context, budget, listOffsets)
   const retention = new QueueRetention(context, shares)
-  const jobsContext = { ...context, listOffsets: parts.listOffsets, shares }
+  const jobsContext = { ...context, listOffsets, shares }
   const inspector = new JobInspector(jobsContext)
   const jobErrors = new JobErrorEraser(jobsContext, inspector)
   return {
     shares,
     jobErrors,
-    erasedJobs: new ErasedJobs(context.registry, shares, jobErrors),
     inspector,
     retention,
     addHandlers(router) {
-      addQueueHandlers(router, parts.groups, context.tasks)
+      addQueueHandlers(router, groups, context.tasks)
       addJobHandlers(router, jobsContext, inspector)
-      addShareHandlers(router, shares, parts.counters)
+      addShareHandlers(router, jobsContext)
       router.handle(offerPermits, ({ body }) => {
         shares.onPermitsOffered(body)
         return null
       })
       router.handle(findSlowestQueues, async ({ body }) => ({
-        body: { queues: await readSlowestQueues(parts.groups, body, context.environment) },
+        body: { queues: await readSlowestQueues(groups, body, context.environment) },
       }))
       router.handle(findQueues, async ({ body }) => ({
-        body: { groupIds: await readTopicQueues(parts.groups, body) },
+        body: { groupIds: await readTopicQueues(groups, body) },
       }))
       router.handle(expectDeadLetters, ({ body }) => {
         onJobOutcomesAnnounced(context, body)

@@ -11,31 +11,27 @@
 //
 // A *host* is the object that serves one share partition. Its `turns` has the fetches that wait there, and its `controls` has the permits.
 // Their `permitWait` says why records lack a permit: `request` if the coordinator has yet to be asked, and `turn` if a limit is reached.
+
 import type { Clock, Timer } from '../../base/clock.ts'
 import { lengthOf } from '../../core/queues/record-ranges.ts'
+import type { AcquireMode } from '../../core/queues/response-batches.ts'
+import type { AcquiredRecords } from '../../core/queues/share-partition.ts'
 import { toWireError, type WireError, wireError } from '../../formats/protocol/error-schema.ts'
 import type { PendingResponse } from '../../io/net/pending-response.ts'
 import { VltavaError } from '../../model/errors.ts'
+import type { TopicPartition } from '../../model/ids.ts'
 import { SHARE_FETCH_WAIT_MAX_MS } from '../../model/limits.ts'
+import type { AbandonedFilter } from '../../model/queues/share-state.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import {
   type FetchConnection,
-  type ResponseMemoryBudget,
   type ResponseMemoryReservation,
   retainedBytes,
 } from '../fetch/response-memory-budget.ts'
 import { isStoreUnavailable, toConsumerError } from '../object-storage/reads/remote-reads.ts'
-import { fairShare, type MemberDemand } from './fair-share.ts'
-import type { ParkedShareFetch } from './fetch-turns.ts'
-import type { PartitionRotation } from './partition-rotation.ts'
+import { fairShare, type MemberDemand, type ParkedShareFetch, type PartitionRotation } from './fetch-turns.ts'
+import type { PartitionBlockage, ShareContext } from './share-context.ts'
 import type { FetchWait, SharePartitionHost } from './share-partition-host.ts'
-import type {
-  PartitionBlockage,
-  ShareFetchPartition,
-  ShareFetchPartitionResult,
-  ShareFetchRequest,
-  ShareFetchResult,
-} from './share-sessions-api.ts'
 
 /**
  * However short its `maxWaitMs`, a fetch waits this long for the partition's state to load, and for a lease, permits or a read. After an
@@ -50,6 +46,57 @@ const EXPECTED_MS = 8_000
 /** The same limit after an empty response to a member that does not report its slots, such as Kafka's consumers. */
 const EXPECTED_UNREPORTED_MS = 250
 
+export interface ShareFetchPartition extends TopicPartition {
+  /** Checked before records are acquired, because an ACL may be removed while the fetch is parked. */
+  readonly authorize: () => WireError | null
+}
+
+export interface ShareFetchRequest {
+  readonly partitions: readonly ShareFetchPartition[]
+  readonly maxRecords: number
+  readonly maxBytes: number
+  readonly maxWaitMs: number
+  /** How much longer to wait for records that only lack a lease or a read. Records acquired after the client's timeout lose an attempt. */
+  readonly extraWaitMs: number
+  /** Under a concurrency or rate limit, the partitions with the lowest value get permits first. Default 0. */
+  readonly priority?: number | undefined
+  /** How many more jobs the member could start. Only native members send it. */
+  readonly freeSlots?: number | undefined
+  /** Whether the response has whole stored batches, or copies with only the acquired records. */
+  readonly mode: AcquireMode
+  /** Which abandoned records the fetch may acquire: those whose lock expired, or whose worker lost its connection. Default: all. */
+  readonly abandoned?: AbandonedFilter | undefined
+  /** Whether the member has no use for erasure markers. */
+  readonly skipsErasures?: boolean | undefined
+  /**
+   * Set on a fetch that the member has not sent. After a response, the broker can repeat the member's fetch on its behalf, and so send
+   * further jobs without a round trip. Such a fetch ends when the member's own next fetch arrives.
+   */
+  readonly isPush?: boolean
+}
+
+export interface ShareFetchPartitionResult extends TopicPartition {
+  readonly error: WireError | null
+  readonly lockId: number
+  readonly lockDurationMs: number
+  readonly deliveryCountLimit: number
+  readonly hasDeadLetterTopic: boolean
+  readonly acquired: readonly AcquiredRecords[]
+  readonly batches: readonly Uint8Array[]
+}
+
+export interface ShareFetchResult {
+  /** Only the partitions with records or an error. */
+  readonly partitions: readonly ShareFetchPartitionResult[]
+  readonly hasMore: boolean
+  /** Whether a partition has an abandoned record whose next delivery is the last one allowed. */
+  readonly hasLastAttempts?: boolean
+  /** Whether permits are set aside for the member's remaining slots, in the expectation that it will fetch again soon. */
+  readonly expectsFetch?: boolean | undefined
+  /** Why a partition delivers none of its waiting records. Of several such causes, this is the one that has lasted longest. */
+  readonly blockage?: PartitionBlockage | undefined
+}
+
 export interface FetchTarget {
   readonly request: ShareFetchPartition
   readonly host: SharePartitionHost
@@ -59,9 +106,7 @@ export interface FetchTarget {
   readonly fetchWrite: number
 }
 
-export interface ShareFetchOptions {
-  readonly clock: Clock
-  readonly budget: ResponseMemoryBudget
+interface ShareFetchOptions {
   readonly connection: FetchConnection
   readonly response: PendingResponse | null
   readonly memberId: string
@@ -72,7 +117,6 @@ export interface ShareFetchOptions {
   readonly rotation: PartitionRotation
   /** The partitions that have no host. */
   readonly failed: ShareFetchPartitionResult[]
-  readonly newLockId: () => number
   /** `deliveryWrites` must resolve before the result is used. */
   readonly onComplete: (result: ShareFetchResult, deliveryWrites: readonly Promise<void>[]) => void
 }
@@ -85,6 +129,8 @@ export class ShareFetch implements ParkedShareFetch {
   slotCount: number
   /** Whether `maxWaitMs` has passed. The fetch may still wait for a preparation: a load, a lease, permits or a read. */
   isExpired: boolean
+  readonly #context: ShareContext
+  readonly #clock: Clock
   readonly #options: ShareFetchOptions
   readonly #results: ShareFetchPartitionResult[]
   readonly #failedTargets = new Set<FetchTarget>()
@@ -102,11 +148,13 @@ export class ShareFetch implements ParkedShareFetch {
   /** Releasing memory resumes other fetches synchronously, and they can lead back to this one. */
   #isAcquiring = false
 
-  constructor(options: ShareFetchOptions) {
-    const { clock, request, failed } = options
+  constructor(context: ShareContext, options: ShareFetchOptions) {
+    const { request, failed } = options
+    this.#context = context
+    this.#clock = context.environment.clock
     this.#options = options
     this.#results = failed
-    this.#arrivedAtMs = clock.monotonicMs()
+    this.#arrivedAtMs = this.#clock.monotonicMs()
     this.#firstPosition = options.rotation.first
     this.#keepsOrder = !options.rotation.mayPassOver(this.#arrivedAtMs)
     this.isExpired = request.maxWaitMs <= 0
@@ -184,7 +232,7 @@ export class ShareFetch implements ParkedShareFetch {
   /** Responds with what there is. */
   complete(): void {
     if (this.#isDone) return
-    const { clock, demand, targets, request, onComplete } = this.#options
+    const { demand, targets, request, onComplete } = this.#options
     if (this.isWatching && request.maxWaitMs <= 0) this.#failUnconfirmed()
     this.#isDone = true
     const blockage = this.#explain()
@@ -192,7 +240,7 @@ export class ShareFetch implements ParkedShareFetch {
     this.#endMemoryWait?.()
     const expectsFetch = this.#expectMember()
     for (const { host } of targets) host.turns.remove(this)
-    if (this.#isParked) demand.onUnparked(clock.monotonicMs())
+    if (this.#isParked) demand.onUnparked(this.#clock.monotonicMs())
     // After a fetch that got nothing, the member should send a watching fetch instead, which reserves none of its slots.
     const mayRequestMore = this.#acquiredCount > 0 || this.slotCount === 0
     onComplete(
@@ -210,12 +258,12 @@ export class ShareFetch implements ParkedShareFetch {
 
   /** Moves the rotation past the partition that was served, unless the fetch has passed over one that has yet to request its permits. */
   #rotate(served: FetchTarget, passedOver: SharePartitionHost | null): void {
-    const { clock, rotation, targets } = this.#options
+    const { rotation, targets } = this.#options
     // A partition that waits for permits at a reached limit stays first, since it loses its place whenever the member is busy.
     const index = targets.findIndex((one) => one === served || one.host.controls?.permitWait === 'turn')
     if (passedOver === null)
       rotation.moveTo(this.#firstPosition + index + (targets[index] === served ? 1 : 0))
-    else rotation.onPassedOver(clock.monotonicMs())
+    else rotation.onPassedOver(this.#clock.monotonicMs())
     passedOver?.controls?.onPassedOver()
   }
 
@@ -244,7 +292,7 @@ export class ShareFetch implements ParkedShareFetch {
 
   /** Lets the targets count the slots that this fetch leaves free until the member's next fetch. Returns whether any target does. */
   #expectMember(): boolean {
-    const { clock, demand, request } = this.#options
+    const { demand, request } = this.#options
     const isReported = request.freeSlots !== undefined
     // No slot counts as free after a push, for a client over its quota, or if the member got records and does not report its slots.
     const isBusy = this.isPush || request.maxBytes <= 0 || (!isReported && this.#acquiredCount > 0)
@@ -253,7 +301,7 @@ export class ShareFetch implements ParkedShareFetch {
     let isExpected = false
     this.#offerSlots(slotCount, ({ controls, turns }) => {
       if (slotCount <= 0 || !controls?.isLimited || controls.readyCount === 0) return
-      turns.expect(demand, slotCount, clock.monotonicMs() + waitMs)
+      turns.expect(demand, slotCount, this.#clock.monotonicMs() + waitMs)
       isExpected = true
     })
     return isExpected
@@ -295,7 +343,8 @@ export class ShareFetch implements ParkedShareFetch {
 
   /** Reserves memory for the response, and acquires records within it. Without free memory, it tries again when there is some. */
   #acquire(ready: readonly FetchTarget[]): void {
-    const { budget, connection, request, response } = this.#options
+    const { budget } = this.#context
+    const { connection, request, response } = this.#options
     if (this.#endMemoryWait !== null) return
     const reservation = budget.reserve(connection, 'backlog', request.maxBytes)
     if (reservation.maxBytes === 0) {
@@ -315,9 +364,9 @@ export class ShareFetch implements ParkedShareFetch {
   }
 
   #acquireWithin(reservation: ResponseMemoryReservation, ready: readonly FetchTarget[]): void {
-    const { clock, memberId, request, newLockId } = this.#options
+    const { memberId, request } = this.#options
     const { mode, skipsErasures } = request
-    const nowMs = clock.monotonicMs()
+    const nowMs = this.#clock.monotonicMs()
     const maxBytes = Math.min(request.maxBytes, reservation.maxBytes)
     const share = this.#share(ready, nowMs)
     let maxRecords = share
@@ -326,7 +375,7 @@ export class ShareFetch implements ParkedShareFetch {
     for (const target of ready) {
       if (maxRecords <= 0 || sizeBytes >= maxBytes) break
       const { host } = target
-      const lockId = newLockId()
+      const lockId = this.#context.newLockId()
       try {
         const { acquired, batches } = host.acquire(
           { memberId, lockId, maxRecords, nowMs, abandoned: request.abandoned },
@@ -378,18 +427,18 @@ export class ShareFetch implements ParkedShareFetch {
   }
 
   #armTimer(delayMs: number): void {
-    this.#timer = this.#options.clock.setTimer(delayMs, () => this.#onTimeout())
+    this.#timer = this.#clock.setTimer(delayMs, () => this.#onTimeout())
   }
 
   #onTimeout(): void {
-    const { clock, request } = this.#options
+    const { request } = this.#options
     this.isExpired = true
     this.#keepsOrder = false
     if (this.tryComplete()) return
     // Keep waiting if records are there. A state write that is slower than the lease serves only the fetches that arrived before it began,
     // so the member's next fetch would have to start over.
     const extendedMs = this.#expectsRecords() ? request.maxWaitMs + request.extraWaitMs : 0
-    const leftMs = this.#arrivedAtMs + Math.max(PREPARATION_WAIT_MS, extendedMs) - clock.monotonicMs()
+    const leftMs = this.#arrivedAtMs + Math.max(PREPARATION_WAIT_MS, extendedMs) - this.#clock.monotonicMs()
     if (leftMs >= 1) {
       this.#explain()
       this.#armTimer(Math.min(leftMs, PREPARATION_WAIT_MS))

@@ -32,6 +32,125 @@ interface CachedRead extends Pick<UnerasedRead, 'checkedBelow'> {
   sizeBytes: number
 }
 
+export class ShareLogReader {
+  readonly #context: FeatureContext
+  readonly #role: LeaderRole
+  readonly #budget: ShareReadBudget
+  readonly #onRead: () => void
+  /** The log without its erased records. A cached read is outdated if an erasure may have been acknowledged since. */
+  readonly #log: UnerasedLog
+  /** The least recently used first. */
+  readonly #reads = new Set<CachedRead>()
+  #isReading = false
+  #isClosed = false
+  #failure: { readonly offset: Offset; readonly error: VltavaError } | null = null
+
+  /** @param onRead called when `batchAt` may have a new result */
+  constructor(context: FeatureContext, role: LeaderRole, budget: ShareReadBudget, onRead: () => void) {
+    this.#context = context
+    this.#role = role
+    this.#budget = budget
+    this.#onRead = onRead
+    this.#log = queueLog(context, role)
+  }
+
+  /**
+   * The batch that holds the offset. null if the offset is not readable yet, or if it has to be read first; `onRead` follows then.
+   * @throws VltavaError once after the read of this offset has failed
+   */
+  batchAt(offset: Offset, isolation: IsolationLevel): ReadBatch | null {
+    const cached = this.#find(offset, isolation)
+    if (cached !== null || this.#isReading || this.#isClosed) return cached
+    const failure = this.#failure
+    this.#failure = null
+    if (failure?.offset === offset) throw failure.error
+    const bound = consumerBound(isolation)
+    if (offset >= this.#role.bounds[bound] || !this.#budget.mayRead(this.#onRead)) return null
+    try {
+      const read = this.#log.read({
+        offset,
+        isolation: bound,
+        maxBytes: READ_MAX_BYTES,
+        atLeastOneBatch: true,
+      })
+      if (read instanceof Promise) this.#awaitFileRead(read, offset, isolation)
+      else this.#keep(read, isolation)
+    } catch (error) {
+      if (!isReadableLater(error)) throw error
+    }
+    return this.#find(offset, isolation)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const read of this.#reads) this.#budget.evict(read)
+  }
+
+  #find(offset: Offset, isolation: IsolationLevel): ReadBatch | null {
+    const { environment } = this.#context
+    const oldestMs = environment.clock.monotonicMs() - READ_MAX_AGE_MS
+    for (const read of this.#reads) {
+      const batch = read.isolation === isolation ? findBatch(read.batches, offset) : null
+      if (read.readAtMs < oldestMs || this.#log.isOutdated(read)) this.#budget.evict(read)
+      else if (batch !== null) {
+        this.#reads.delete(read)
+        this.#reads.add(read)
+        return batch
+      }
+    }
+    return null
+  }
+
+  #awaitFileRead(read: Promise<UnerasedRead>, offset: Offset, isolation: IsolationLevel): void {
+    const { tasks } = this.#context
+    const budget = this.#budget
+    tasks.spawn({ name: 'queue-read', onError: 'fatal' }, async (run) => {
+      this.#isReading = true
+      budget.onFileReadStarted()
+      let isPostponed = false
+      try {
+        const result = await read
+        if (result.batches.length === 0)
+          throw new VltavaError('STORAGE_ERROR', `The log has no batch at offset ${offset}.`)
+        this.#keep(result, isolation)
+      } catch (error) {
+        if (!(error instanceof VltavaError)) throw error
+        isPostponed = isReadableLater(error)
+        if (isPostponed) run.skip()
+        else {
+          this.#failure = { offset, error }
+          run.recordFailure(error)
+        }
+      }
+      if (isPostponed) {
+        budget.onFileReadEnded()
+        await tasks.sleep(READ_RETRY_MS)
+      }
+      this.#isReading = false
+      this.#onRead()
+      if (!isPostponed) budget.onFileReadEnded()
+    })
+  }
+
+  #keep(result: UnerasedRead, isolation: IsolationLevel): void {
+    const { environment } = this.#context
+    const budget = this.#budget
+    if (this.#isClosed) return
+    const read: CachedRead = {
+      batches: toReadBatches(result, { cpu: environment.cpu, onOpened: (bytes) => budget.grow(read, bytes) }),
+      isolation,
+      checkedBelow: result.checkedBelow,
+      readAtMs: environment.clock.monotonicMs(),
+      owner: this.#reads,
+      sizeBytes: 0,
+    }
+    for (const oldest of this.#reads) if (this.#reads.size >= READS_PER_PARTITION_MAX) budget.evict(oldest)
+    this.#reads.add(read)
+    // Even views of the tail cache count with their whole buffers, since they may outlive their entries there.
+    budget.grow(read, retainedBytes(result.batches, 'file') + HEAP_BYTES_PER_BATCH * read.batches.length)
+  }
+}
+
 /** The memory and the file reads of all share partitions of a broker. */
 export class ShareReadBudget {
   readonly limitBytes: number
@@ -84,124 +203,6 @@ export class ShareReadBudget {
   }
 }
 
-export interface ShareLogReaderOptions extends Pick<FeatureContext, 'environment' | 'tasks' | 'registry'> {
-  readonly role: LeaderRole
-  readonly budget: ShareReadBudget
-  /** Called when `batchAt` may have a new result. */
-  readonly onRead: () => void
-}
-
-export class ShareLogReader {
-  readonly #options: ShareLogReaderOptions
-  /** The log without its erased records. A cached read is outdated if an erasure may have been acknowledged since. */
-  readonly #log: UnerasedLog
-  /** The least recently used first. */
-  readonly #reads = new Set<CachedRead>()
-  #isReading = false
-  #isClosed = false
-  #failure: { readonly offset: Offset; readonly error: VltavaError } | null = null
-
-  constructor(options: ShareLogReaderOptions) {
-    this.#options = options
-    this.#log = queueLog(options, options.role)
-  }
-
-  /**
-   * The batch that holds the offset. null if the offset is not readable yet, or if it has to be read first; `onRead` follows then.
-   * @throws VltavaError once after the read of this offset has failed
-   */
-  batchAt(offset: Offset, isolation: IsolationLevel): ReadBatch | null {
-    const { role, budget, onRead } = this.#options
-    const cached = this.#find(offset, isolation)
-    if (cached !== null || this.#isReading || this.#isClosed) return cached
-    const failure = this.#failure
-    this.#failure = null
-    if (failure?.offset === offset) throw failure.error
-    const bound = consumerBound(isolation)
-    if (offset >= role.bounds[bound] || !budget.mayRead(onRead)) return null
-    try {
-      const read = this.#log.read({
-        offset,
-        isolation: bound,
-        maxBytes: READ_MAX_BYTES,
-        atLeastOneBatch: true,
-      })
-      if (read instanceof Promise) this.#awaitFileRead(read, offset, isolation)
-      else this.#keep(read, isolation)
-    } catch (error) {
-      if (!isReadableLater(error)) throw error
-    }
-    return this.#find(offset, isolation)
-  }
-
-  close(): void {
-    this.#isClosed = true
-    for (const read of this.#reads) this.#options.budget.evict(read)
-  }
-
-  #find(offset: Offset, isolation: IsolationLevel): ReadBatch | null {
-    const { environment, budget } = this.#options
-    const oldestMs = environment.clock.monotonicMs() - READ_MAX_AGE_MS
-    for (const read of this.#reads) {
-      const batch = read.isolation === isolation ? findBatch(read.batches, offset) : null
-      if (read.readAtMs < oldestMs || this.#log.isOutdated(read)) budget.evict(read)
-      else if (batch !== null) {
-        this.#reads.delete(read)
-        this.#reads.add(read)
-        return batch
-      }
-    }
-    return null
-  }
-
-  #awaitFileRead(read: Promise<UnerasedRead>, offset: Offset, isolation: IsolationLevel): void {
-    const { tasks, budget, onRead } = this.#options
-    tasks.spawn({ name: 'queue-read', onError: 'fatal' }, async (run) => {
-      this.#isReading = true
-      budget.onFileReadStarted()
-      let isPostponed = false
-      try {
-        const result = await read
-        if (result.batches.length === 0)
-          throw new VltavaError('STORAGE_ERROR', `The log has no batch at offset ${offset}.`)
-        this.#keep(result, isolation)
-      } catch (error) {
-        if (!(error instanceof VltavaError)) throw error
-        isPostponed = isReadableLater(error)
-        if (isPostponed) run.skip()
-        else {
-          this.#failure = { offset, error }
-          run.recordFailure(error)
-        }
-      }
-      if (isPostponed) {
-        budget.onFileReadEnded()
-        await tasks.sleep(READ_RETRY_MS)
-      }
-      this.#isReading = false
-      onRead()
-      if (!isPostponed) budget.onFileReadEnded()
-    })
-  }
-
-  #keep(result: UnerasedRead, isolation: IsolationLevel): void {
-    const { environment, budget } = this.#options
-    if (this.#isClosed) return
-    const read: CachedRead = {
-      batches: toReadBatches(result, { cpu: environment.cpu, onOpened: (bytes) => budget.grow(read, bytes) }),
-      isolation,
-      checkedBelow: result.checkedBelow,
-      readAtMs: environment.clock.monotonicMs(),
-      owner: this.#reads,
-      sizeBytes: 0,
-    }
-    for (const oldest of this.#reads) if (this.#reads.size >= READS_PER_PARTITION_MAX) budget.evict(oldest)
-    this.#reads.add(read)
-    // Even views of the tail cache count with their whole buffers, since they may outlive their entries there.
-    budget.grow(read, retainedBytes(result.batches, 'file') + HEAP_BYTES_PER_BATCH * read.batches.length)
-  }
-}
-
 /**
  * Records become unreadable before the log start has moved past them. Once it has, the next read begins after them.
  * Records in the object store are unavailable until they are loaded. Both events wake the share partition.
@@ -217,6 +218,6 @@ function findBatch(batches: readonly ReadBatch[], offset: Offset): ReadBatch | n
 }
 
 /** A leader's log as its queues see it. */
-export function queueLog({ registry }: Pick<FeatureContext, 'registry'>, role: LeaderRole): UnerasedLog {
+export function queueLog({ registry }: FeatureContext, role: LeaderRole): UnerasedLog {
   return new UnerasedLog(role, registry.find(partitionKey(role.topicId, role.partition)))
 }

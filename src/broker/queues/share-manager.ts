@@ -3,30 +3,20 @@
 // (`MemberSession`) is one member at this broker. Hosts and sessions are created on first use.
 
 import { settledWithin } from '../../base/async/settled-within.ts'
-import { totalBytes } from '../../base/bytes.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import { lengthOf } from '../../core/queues/record-ranges.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import { partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { budgetBytes, type MemoryUse } from '../../model/memory-budgets.ts'
-import type { BrokerCounters, TopicCounters } from '../common/broker-counters.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { FetchConnection, ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
 import { memberKey } from '../groups/member-connection-tracker.ts'
-import { MemberSession } from './member-session.ts'
+import type { ListOffsetsHandler } from '../requests/list-offsets.ts'
+import { MemberSession, type ShareMember } from './member-session.ts'
 import { RetentionLosses } from './retention-losses.ts'
+import type { LoadedSharePartition, PartitionBlockage, ShareContext, ShareCounts } from './share-context.ts'
 import { ShareReadBudget } from './share-log-reader.ts'
-import { type ShareContext, SharePartitionHost } from './share-partition-host.ts'
-import type {
-  LoadedSharePartition,
-  PartitionBlockage,
-  ShareCounts,
-  ShareFetchRequest,
-  ShareFetchResult,
-  ShareMember,
-  ShareSessions,
-} from './share-sessions-api.ts'
+import { SharePartitionHost } from './share-partition-host.ts'
 import { type SharePartitionId, ShareStateClient } from './share-state-client.ts'
 import { SharedWrites } from './shared-writes.ts'
 
@@ -35,13 +25,7 @@ const SHUTDOWN_WAIT_MS = 500
 /** While workers fetch, idle share partitions ask their coordinators this often whether anything has changed. */
 const IDLE_CHECK_INTERVAL_MS = 10_000
 
-export interface ShareManagerOptions extends FeatureContext {
-  readonly listOffsets: ShareContext['listOffsets']
-  readonly budget: ResponseMemoryBudget
-  readonly counters: BrokerCounters
-}
-
-export class ShareManager implements ShareSessions {
+export class ShareManager {
   readonly counts: ShareCounts = {
     delivered: 0,
     accepted: 0,
@@ -56,7 +40,6 @@ export class ShareManager implements ShareSessions {
     stateBytes: 0,
   }
   readonly losses: RetentionLosses
-  readonly #options: ShareManagerOptions
   readonly #context: ShareContext
   readonly #sessions = new Map<string, MemberSession>()
   readonly #hosts = new Map<string, SharePartitionHost>()
@@ -69,13 +52,15 @@ export class ShareManager implements ShareSessions {
   #idleCheckedAtMs = Number.NEGATIVE_INFINITY
   #isShuttingDown = false
 
-  constructor(options: ShareManagerOptions) {
-    const { environment, peers, settings } = options
+  constructor(feature: FeatureContext, budget: ResponseMemoryBudget, listOffsets: ListOffsetsHandler) {
+    const { environment, peers, settings } = feature
     const { memoryMaxBytes } = environment.process
-    this.#options = options
     this.losses = new RetentionLosses(environment.clock)
     this.#context = {
-      ...options,
+      ...feature,
+      budget,
+      listOffsets,
+      newLockId: () => ++this.#lockCount,
       warnings: new RateLimitedLog(environment),
       stateClient: new ShareStateClient(peers, settings.groups.commitTimeoutMs),
       sharedWritesOf: (groupId) => this.#sharedWritesOf(groupId),
@@ -101,9 +86,13 @@ export class ShareManager implements ShareSessions {
     return this.#context.readBudget
   }
 
-  /** Returns the member's session on this connection. A new session replaces the one that the member had on another connection. */
+  /**
+   * The member's session on this connection, which ends when the connection closes. A session of the member on another connection is
+   * replaced, and its locks pass to the new one.
+   * @throws VltavaError INVALID_GROUP_ID, SHARE_SESSION_LIMIT_REACHED
+   */
   open({ groupId, memberId }: ShareMember, connection: FetchConnection): MemberSession {
-    const { environment, budget, settings, registry } = this.#options
+    const { settings } = this.#context
     const key = memberKey(groupId, memberId)
     const earlier = this.#sessions.get(key)
     if (earlier?.connection === connection) return earlier
@@ -113,20 +102,13 @@ export class ShareManager implements ShareSessions {
         'SHARE_SESSION_LIMIT_REACHED',
         `This broker has ${this.#sessions.size} share sessions. Stop other workers, or raise group.share.max.share.sessions.`,
       )
-    const session = new MemberSession({
-      groupId,
+    const session = new MemberSession(
+      this.#context,
       memberId,
       connection,
-      budget,
-      clock: environment.clock,
-      memory: this.#context.memory,
-      hostOf: (partition) => this.#hostOf(groupId, partition),
-      requireLeader: ({ topicId, partition }) =>
-        void registry.require(partitionKey(topicId, partition)).requireLeader(),
-      newLockId: () => ++this.#lockCount,
-      onFetched: (request, result) => this.#countTraffic(request, result),
-      onClosed: () => this.#sessions.delete(key),
-    })
+      (partition) => this.#hostOf(groupId, partition),
+      () => this.#sessions.delete(key),
+    )
     this.#sessions.set(key, session)
     session.start(earlier)
     return session
@@ -156,8 +138,8 @@ export class ShareManager implements ShareSessions {
 
   /** Loads a share partition, if this broker leads its partition. Without sessions, it is unloaded once its dead letters are written. */
   load({ groupId, topicId, partition }: SharePartitionId): void {
-    const leader = this.#options.registry.find(partitionKey(topicId, partition))?.leader ?? null
-    if (leader !== null && !this.#options.tasks.isStopped) this.#hostOf(groupId, { topicId, partition })
+    const leader = this.#context.registry.find(partitionKey(topicId, partition))?.leader ?? null
+    if (leader !== null && !this.#context.tasks.isStopped) this.#hostOf(groupId, { topicId, partition })
   }
 
   /** Resolves once each queue has stored what it has finished in the partition so far. @throws VltavaError */
@@ -191,12 +173,12 @@ export class ShareManager implements ShareSessions {
     this.#isShuttingDown = true
     const uncounted = [...this.#hosts.values()].flatMap((host) => host.stopPersistingDeliveries() ?? [])
     const stored = [...this.#sharedWrites.values()].flatMap((writes) => writes.endDelays())
-    if (stored.length > 0) await settledWithin(this.#options.environment.clock, stored, SHUTDOWN_WAIT_MS)
+    if (stored.length > 0) await settledWithin(this.#context.environment.clock, stored, SHUTDOWN_WAIT_MS)
     if (uncounted.length > 0)
       await settledWithin(
-        this.#options.environment.clock,
+        this.#context.environment.clock,
         uncounted,
-        this.#options.settings.groups.commitTimeoutMs,
+        this.#context.settings.groups.commitTimeoutMs,
       )
   }
 
@@ -204,31 +186,9 @@ export class ShareManager implements ShareSessions {
     for (const host of this.#hosts.values()) host.end(stoppingError())
   }
 
-  #countTraffic(request: ShareFetchRequest, result: ShareFetchResult): void {
-    if (request.isPush && result.partitions.length === 0) return
-    for (const partition of request.partitions) {
-      const counters = this.#countersOf(partition)
-      if (counters !== null) counters.fetchRequests++
-    }
-    for (const partition of result.partitions) {
-      const counters = this.#countersOf(partition)
-      if (counters === null) continue
-      // A batch may also hold the records of other members.
-      for (const range of partition.acquired) counters.messagesOut += lengthOf(range)
-      counters.bytesOut += totalBytes(partition.batches)
-      if (partition.error !== null) counters.failedFetchRequests++
-    }
-  }
-
-  /** Requests for partitions that are not hosted here must not create counters. */
-  #countersOf({ topicId, partition }: TopicPartition): TopicCounters | null {
-    const { registry, counters } = this.#options
-    return registry.find(partitionKey(topicId, partition)) === null ? null : counters.topic(topicId)
-  }
-
   /** All partitions ask at once, so that their checks share one request to each coordinator. */
   #checkIdlePartitions(): void {
-    const nowMs = this.#options.environment.clock.monotonicMs()
+    const nowMs = this.#context.environment.clock.monotonicMs()
     if (nowMs < this.#idleCheckedAtMs + IDLE_CHECK_INTERVAL_MS) return
     this.#idleCheckedAtMs = nowMs
     for (const host of this.#hosts.values()) host.checkIfIdle()
@@ -237,25 +197,21 @@ export class ShareManager implements ShareSessions {
   #sharedWritesOf(groupId: string): SharedWrites {
     const writes =
       this.#sharedWrites.get(groupId) ??
-      new SharedWrites(this.#options.environment.clock, () => this.#sharedWrites.delete(groupId))
+      new SharedWrites(this.#context.environment.clock, () => this.#sharedWrites.delete(groupId))
     this.#sharedWrites.set(groupId, writes)
     return writes
   }
 
   #hostOf(groupId: string, { topicId, partition }: TopicPartition): SharePartitionHost {
-    if (this.#options.tasks.isStopped) throw stoppingError()
-    const hosted = this.#options.registry.require(partitionKey(topicId, partition))
+    if (this.#context.tasks.isStopped) throw stoppingError()
+    const hosted = this.#context.registry.require(partitionKey(topicId, partition))
     const role = hosted.requireLeader()
     const key = memberKey(groupId, hosted.key)
     const known = this.#hosts.get(key)
     if (known !== undefined) return known
-    const host = new SharePartitionHost(this.#context, {
-      id: { groupId, topicId, partition },
-      role,
-      hosted,
-      highWatermarkWaiters: hosted.highWatermarkWaiters,
-      onEnded: () => this.#hosts.delete(key),
-    })
+    const host = new SharePartitionHost(this.#context, { groupId, topicId, partition }, hosted, role, () =>
+      this.#hosts.delete(key),
+    )
     this.#hosts.set(key, host)
     return host
   }

@@ -12,7 +12,7 @@
 import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
-import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import type { Clock } from '../../base/clock.ts'
 import { type Activity, type RateWait, timeSkipsOf } from '../../base/time-skips.ts'
 import type { ShareAcknowledgement } from '../../core/queues/deliveries.ts'
 import type { OffsetRange } from '../../core/queues/record-ranges.ts'
@@ -22,13 +22,8 @@ import {
   type AcquireRequest,
   SharePartition,
 } from '../../core/queues/share-partition.ts'
-import {
-  decodeShareState,
-  type SnapshotContext,
-  SnapshotPatcher,
-  withinLog,
-} from '../../core/queues/snapshot.ts'
-import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
+import { decodeShareState, withinLog } from '../../core/queues/snapshot.ts'
+import { DETAIL_MAX_CHARACTERS } from '../../formats/protocol/error-schema.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { SHARE_ORDERED_RECORDS_MAX } from '../../model/limits.ts'
@@ -37,28 +32,22 @@ import { JOB_HISTORY_ENTRIES } from '../../model/queues/jobs.ts'
 import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
 import {
   type AbandonedFilter,
+  type ShareBlockage,
   type ShareState,
-  type ShareStateChange,
   shareStateAt,
 } from '../../model/queues/share-state.ts'
-import type { FeatureContext } from '../feature/broker-feature.ts'
 import { toConsumerError } from '../object-storage/reads/remote-reads.ts'
-import type { ParkedFetches, PartitionWatcher } from '../partition/delayed-requests.ts'
+import type { PartitionWatcher } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { Partition } from '../partition/partition.ts'
 import { blockingTransaction, consumerBound } from '../partition/replica-read.ts'
-import type { ListOffsetsHandler } from '../requests/list-offsets.ts'
-import { BlockageTracker } from './blockage-tracker.ts'
 import { DeadLetterWriter } from './dead-letter-writer.ts'
 import { FetchTurns } from './fetch-turns.ts'
 import { QueueControls } from './queue-controls.ts'
-import type { RetentionLosses } from './retention-losses.ts'
-import { ShareLogReader, type ShareReadBudget } from './share-log-reader.ts'
-import type { LoadedSharePartition, PartitionBlockage, ShareCounts } from './share-sessions-api.ts'
-import type { ConfirmedWrite, SharePartitionId, ShareStateClient } from './share-state-client.ts'
-import { PREDECESSOR_LEASE_MS, ShareStateWriter } from './share-state-writer.ts'
-import type { SharedWrites } from './shared-writes.ts'
-import { findStartOffset } from './start-offset.ts'
+import type { HostContext, LoadedSharePartition, PartitionBlockage, ShareContext } from './share-context.ts'
+import { ShareLogReader } from './share-log-reader.ts'
+import { type ConfirmedWrite, findStartOffset, type SharePartitionId } from './share-state-client.ts'
+import { PREDECESSOR_LEASE_MS, ShareStateWriter, snapshotContextOf } from './share-state-writer.ts'
 
 const LOAD_RETRY_MS = 100
 /**
@@ -76,38 +65,6 @@ const RANGES_MAX_UNDER_PRESSURE = 100
  * can still join, but each partition may always keep this number of keys.
  */
 const LOOKAHEAD_MIN = 100
-
-/** What all share partitions of a broker have in common. */
-export interface ShareContext extends FeatureContext {
-  readonly warnings: RateLimitedLog
-  readonly stateClient: ShareStateClient
-  readonly sharedWritesOf: (groupId: string) => SharedWrites
-  /** Calls `checkIfIdle` of all share partitions, unless it has done so recently. */
-  readonly checkIdlePartitions: () => void
-  readonly readBudget: ShareReadBudget
-  readonly listOffsets: Pick<ListOffsetsHandler, 'findOffset'>
-  readonly counts: ShareCounts
-  readonly losses: RetentionLosses
-  readonly notifyMember: (groupId: string, jobs: CancelledJobs) => void
-  /**
-   * Whether each delivery is stored before a worker gets it, so that the attempt counts even if the job crashes this broker. It is the
-   * setting `group.share.persist.deliveries`, until the broker begins to shut down.
-   */
-  readonly persistsDeliveries: () => boolean
-  readonly memory: { usedBytes: number; readonly limitBytes: number }
-}
-
-export interface SharePartitionHostOptions {
-  readonly id: SharePartitionId
-  readonly role: LeaderRole
-  /**
-   * `isCutOff`: the partition leader's own lease has expired, so another broker may lead by now. `hasSteppedAside`: a periodic check has
-   * confirmed that, which rules out a mere stall of the process. The host then ends.
-   */
-  readonly hosted: Pick<Partition, 'isCutOff' | 'hasSteppedAside'>
-  readonly highWatermarkWaiters: ParkedFetches
-  readonly onEnded: () => void
-}
 
 /** What keeps a fetch from records that are otherwise ready: a state write, memory for the response, or a read of the log. */
 export type FetchWait = 'coordinator' | 'memory' | 'read'
@@ -133,13 +90,17 @@ export class SharePartitionHost implements PartitionWatcher {
   readonly turns: FetchTurns
   /** Why the host has ended; null while it serves. */
   endError: VltavaError | null = null
-  readonly #context: ShareContext
-  readonly #options: SharePartitionHostOptions
+  readonly #context: HostContext
+  readonly #role: LeaderRole
+  /**
+   * `isCutOff`: the partition leader's own lease has expired, so another broker may lead by now. `hasSteppedAside`: a periodic check has
+   * confirmed that, which rules out a mere stall of the process. The host then ends.
+   */
+  readonly #hosted: Partition
+  readonly #onEnded: () => void
   readonly #reader: ShareLogReader
   readonly #tasks: TaskScope
   readonly #blockage: BlockageTracker
-  /** Encodes the state for each write, either whole or as the difference from the last confirmed one. */
-  readonly #patcher = new SnapshotPatcher()
   readonly #dueTimer: WakeTimer
   readonly #unloadTimer: WakeTimer
   readonly #afterChange = new CoalescedTask(() => this.#applyEffects())
@@ -152,32 +113,42 @@ export class SharePartitionHost implements PartitionWatcher {
   /** When the partition was loaded, or a member last took or finished a record. */
   #activeAtMs = 0
 
-  constructor(context: ShareContext, options: SharePartitionHostOptions) {
-    const { environment, readBudget: budget } = context
-    const { clock } = environment
-    this.#tasks = context.tasks.child()
-    this.id = options.id
+  constructor(
+    shared: ShareContext,
+    id: SharePartitionId,
+    hosted: Partition,
+    role: LeaderRole,
+    onEnded: () => void,
+  ) {
+    const { clock } = shared.environment
+    this.id = id
+    this.#role = role
+    this.#hosted = hosted
+    this.#onEnded = onEnded
+    this.#tasks = shared.tasks.child()
     this.#blockage = new BlockageTracker(clock)
-    this.#context = context
-    this.#options = options
-    this.#reader = new ShareLogReader({
-      environment,
-      registry: context.registry,
-      tasks: this.#tasks,
-      role: options.role,
-      budget,
-      onRead: () => this.onChange(),
-    })
     this.turns = new FetchTurns(
       clock,
       () => this.#loaded?.core.deliverableCount(this.#readableEndOffset) ?? 0,
     )
+    this.#context = {
+      ...shared,
+      tasks: this.#tasks,
+      id,
+      role,
+      turns: this.turns,
+      readableEndOffset: () => this.#readableEndOffset,
+      hasSessions: () => this.#sessionCount > 0,
+      onChange: () => this.onChange(),
+      end: (error) => this.end(error),
+    }
+    this.#reader = new ShareLogReader(this.#context, role, shared.readBudget, this.#context.onChange)
     // Process pending I/O before locks expire: after an event loop stall, the renewals of those locks are still unread.
     this.#dueTimer = new WakeTimer(clock, () => clock.afterPendingIo(() => this.#onDue()))
     this.#unloadTimer = new WakeTimer(clock, () => this.#unloadIfUnused())
     this.#setMemoryBytes(MEMORY_BYTES_PER_ITEM.sharePartition)
     this.#armUnloadTimer()
-    options.highWatermarkWaiters.watch(this)
+    hosted.highWatermarkWaiters.watch(this)
     this.#tasks.listenToSkips({
       activity: () => this.#activity(),
       rateWait: () => this.#rateWait(),
@@ -208,7 +179,7 @@ export class SharePartitionHost implements PartitionWatcher {
   }
 
   /** For operators' requests; null until the state is loaded, and after the end. Call `onChange` after changing the core. */
-  get loaded(): Pick<Loaded, 'stateEpoch' | 'core' | 'stateWriter' | 'predecessorStopped'> | null {
+  get loaded(): Loaded | null {
     return this.endError === null ? this.#loaded : null
   }
 
@@ -243,7 +214,7 @@ export class SharePartitionHost implements PartitionWatcher {
     if (this.endError !== null) return
     const core = this.#loaded?.core
     const hasBacklog =
-      core === undefined || (!core.policy.isPaused && core.hasBacklog(this.#options.role.highWatermark))
+      core === undefined || (!core.policy.isPaused && core.hasBacklog(this.#role.highWatermark))
     const cause = hasBacklog ? this.#findCause(waitsFor()) : null
     if (cause !== null) this.#blockage.record(cause)
     else if (!hasBacklog) this.#blockage.clear()
@@ -323,7 +294,7 @@ export class SharePartitionHost implements PartitionWatcher {
   hasRecordsFor(memberId: string, filter?: AbandonedFilter): boolean {
     const core = this.#loaded?.core
     if (core === undefined || this.endError !== null) return false
-    const { log, remoteReads, highWatermark } = this.#options.role
+    const { log, remoteReads, highWatermark } = this.#role
     this.#followLogStart(core)
     if (!core.hasBacklog(highWatermark)) return false
     const offset = core.nextOffsetFor(memberId, filter) ?? Number.POSITIVE_INFINITY
@@ -332,7 +303,7 @@ export class SharePartitionHost implements PartitionWatcher {
 
   /** Whether the member's next record is being loaded from the store. */
   isLoadingFor(memberId: string): boolean {
-    const { log, remoteReads } = this.#options.role
+    const { log, remoteReads } = this.#role
     if (!remoteReads) return false
     const offset = this.#loaded?.core.nextOffsetFor(memberId) ?? null
     return offset !== null && remoteReads.isLoading(log, offset)
@@ -434,7 +405,7 @@ export class SharePartitionHost implements PartitionWatcher {
     const isRenewal = acknowledgements.every(({ type }) => type === 'renew')
     // A deposed leader must not renew locks. Other acknowledgements need no such check, because the coordinator fences their writes. This
     // error leaves the lock to the worker until it expires.
-    if (isRenewal && this.#options.hosted.isCutOff)
+    if (isRenewal && this.#hosted.isCutOff)
       return new VltavaError(
         'REQUEST_TIMED_OUT',
         'This broker could not confirm that it still leads; try again.',
@@ -476,7 +447,7 @@ export class SharePartitionHost implements PartitionWatcher {
   end(error: VltavaError): void {
     if (this.endError !== null) return
     this.endError = error
-    this.#options.highWatermarkWaiters.unwatch(this)
+    this.#hosted.highWatermarkWaiters.unwatch(this)
     this.#tasks.cancel()
     this.#dueTimer.cancel()
     this.#unloadTimer.cancel()
@@ -484,7 +455,7 @@ export class SharePartitionHost implements PartitionWatcher {
     this.controls?.stop()
     this.#loaded?.stateWriter.stop(error)
     this.#setMemoryBytes(0)
-    this.#options.onEnded()
+    this.#onEnded()
     this.turns.end()
   }
 
@@ -493,12 +464,7 @@ export class SharePartitionHost implements PartitionWatcher {
   }
 
   get #readableEndOffset(): Offset {
-    return this.#options.role.bounds[consumerBound(this.policy?.isolation)]
-  }
-
-  get #snapshotContext(): SnapshotContext {
-    const { cpu, clock } = this.#context.environment
-    return { cpu, nowMs: clock.monotonicMs(), wallMs: clock.wallMs() }
+    return this.#role.bounds[consumerBound(this.policy?.isolation)]
   }
 
   #firstBackoffEndMs(): number {
@@ -541,7 +507,7 @@ export class SharePartitionHost implements PartitionWatcher {
     const { pauseReason } = core
     if (pauseReason !== null)
       return `The partition is paused at its limit "${pauseReason}". "vltava queue describe" explains the limit.`
-    const { log, bounds } = this.#options.role
+    const { log, bounds } = this.#role
     const endOffset = this.#readableEndOffset
     if (endOffset === bounds.highWatermark || core.hasBacklog(endOffset)) return null
     const open = blockingTransaction(log, bounds, this.#context.environment.clock.wallMs())
@@ -550,11 +516,10 @@ export class SharePartitionHost implements PartitionWatcher {
   }
 
   async #load(): Promise<void> {
-    const { role } = this.#options
-    const loaded = await this.#context.stateClient.load(this.id, role.leaderEpoch)
+    const { stateClient, listOffsets, id, role } = this.#context
+    const loaded = await stateClient.load(id, role.leaderEpoch)
     const { stateEpoch, state, policy } = loaded
-    const initial =
-      state ?? shareStateAt(await findStartOffset(this.#context.listOffsets, this.#options, loaded, policy))
+    const initial = state ?? shareStateAt(await findStartOffset(listOffsets, { id, role }, loaded, policy))
     if (this.endError === null) this.#install(stateEpoch, initial, policy)
   }
 
@@ -565,10 +530,10 @@ export class SharePartitionHost implements PartitionWatcher {
   }
 
   #install(stateEpoch: number, stored: ShareState, policy: QueuePolicy): void {
-    const { environment, stateClient, counts } = this.#context
-    const { id, role } = this.#options
+    const context = this.#context
+    const { environment, counts, id, role } = context
     const { leaderEpoch, log } = role
-    const snapshot = decodeShareState(stored, this.#snapshotContext)
+    const snapshot = decodeShareState(stored, snapshotContextOf(environment))
     const { logStartOffset, logEndOffset } = log
     const state = withinLog(snapshot, { logStartOffset, logEndOffset, epochs: log.epochs.entries })
     if (state.endOffset < snapshot.endOffset)
@@ -580,62 +545,27 @@ export class SharePartitionHost implements PartitionWatcher {
     const core = new SharePartition(state, policy, counts, environment.random)
     // Due times are normally rounded up. In a test cluster, skipping exactly the backoff must end it.
     core.hasExactBackoffs = timeSkipsOf(environment.clock) !== undefined
-    if (this.#context.persistsDeliveries()) core.startPersistingDeliveries()
-    const stateWriter: ShareStateWriter = new ShareStateWriter({
-      environment,
-      tasks: this.#tasks,
-      sharedWrites: this.#context.sharedWritesOf(id.groupId),
-      revision: () => core.revision,
-      snapshot: () => this.#encodeChange(core),
-      send: (sequence, state, mayWait) => {
-        counts.stateWrites++
-        counts.stateBytes += state?.snapshot.length ?? 0
-        return stateClient.write({
-          groupId: id.groupId,
-          topicId: id.topicId,
-          partition: id.partition,
-          stateEpoch,
-          sequence,
-          state,
-          mayWait,
-          permits: controls.onWriteStarted(),
-          attempts: { ...core.attempts },
-        })
-      },
-      onConfirmed: (response) => this.#onStateConfirmed(response),
-      onFenced: ({ message }) => this.end(new VltavaError('NOT_LEADER_OR_FOLLOWER', message)),
-    })
-    const parts = { id, role, core, stateWriter, reader: this.#reader, onWritten: () => this.onChange() }
+    if (context.persistsDeliveries()) core.startPersistingDeliveries()
+    const stateWriter: ShareStateWriter = new ShareStateWriter(
+      context,
+      core,
+      stateEpoch,
+      () => controls.onWriteStarted(),
+      (response) => this.#onStateConfirmed(response),
+    )
     const hadOtherLeader = snapshot.leaderEpoch >= 0 && snapshot.leaderEpoch !== leaderEpoch
-    const controls = new QueueControls({
-      ...this.#context,
-      ...parts,
-      groupId: id.groupId,
-      hasPredecessor: hadOtherLeader,
-      readableEndOffset: () => this.#readableEndOffset,
-      hasSessions: () => this.#sessionCount > 0,
-      turns: this.turns,
-      onExpired: (error) => this.end(error),
-    })
+    const controls = new QueueControls(context, core, stateWriter, hadOtherLeader)
     this.#activeAtMs = environment.clock.monotonicMs()
     this.#loaded = {
       stateEpoch,
       core,
       stateWriter,
       controls,
-      deadLetters: new DeadLetterWriter({ ...this.#context, ...parts, tasks: this.#tasks }),
+      deadLetters: new DeadLetterWriter(context, core, this.#reader, stateWriter),
       predecessorStopped: hadOtherLeader ? this.#waitForPredecessor() : Promise.resolve(true),
     }
     this.#armUnloadTimer()
     this.onChange()
-  }
-
-  #encodeChange(core: SharePartition): ShareStateChange {
-    const { leaderEpoch, log } = this.#options.role
-    return this.#patcher.next(
-      { ...core.stateToStore, history: core.history.state, leaderEpoch, epochs: log.epochs.entries },
-      this.#snapshotContext,
-    )
   }
 
   async #waitForPredecessor(): Promise<boolean> {
@@ -648,7 +578,6 @@ export class SharePartitionHost implements PartitionWatcher {
   #onStateConfirmed({ policy, grant }: ConfirmedWrite): void {
     const { core, controls } = this.#loaded!
     core.policy = this.#withinMemory(policy)
-    this.#patcher.onConfirmed()
     controls.onWriteConfirmed(grant)
     this.onChange()
   }
@@ -720,14 +649,14 @@ export class SharePartitionHost implements PartitionWatcher {
       sharePartition +
         shareRange * core.state.ranges.length +
         2 * core.reasonCharacters +
-        this.#patcher.sizeBytes +
+        this.#loaded!.stateWriter.sizeBytes +
         MEMORY_BYTES_PER_ITEM.jobHistoryEntry * core.history.size +
         orderedRecord * keyCount,
     )
     const { usedBytes, limitBytes } = this.#context.memory
     const affordableCount = keyCount + Math.floor((limitBytes / 2 - usedBytes) / orderedRecord)
     // The history lists how jobs ended, and is longer on a topic with a key index. Like keys, it may fill only half of the budget.
-    const hasLongHistory = this.#options.role.limits.keyPartition && usedBytes < limitBytes / 2
+    const hasLongHistory = this.#role.limits.keyPartition && usedBytes < limitBytes / 2
     core.history.entriesMax = JOB_HISTORY_ENTRIES[hasLongHistory ? 'indexed' : 'plain']
     core.lookaheadMax = Math.max(LOOKAHEAD_MIN, Math.min(affordableCount, SHARE_ORDERED_RECORDS_MAX))
   }
@@ -735,7 +664,7 @@ export class SharePartitionHost implements PartitionWatcher {
   #followLogStart(core: SharePartition): void {
     const { counts, losses, image } = this.#context
     const { lostToRetention } = counts
-    core.onLogStart(this.#options.role.log.logStartOffset)
+    core.onLogStart(this.#role.log.logStartOffset)
     if (counts.lostToRetention === lostToRetention) return
     const topic = image().topics.get(this.id.topicId)
     if (topic !== undefined) losses.record(this.id.groupId, topic.name)
@@ -754,7 +683,7 @@ export class SharePartitionHost implements PartitionWatcher {
   }
 
   #endUnlessLeading(): void {
-    if (this.#options.role.hasEnded || this.#options.hosted.hasSteppedAside) this.#endLeadership()
+    if (this.#role.hasEnded || this.#hosted.hasSteppedAside) this.#endLeadership()
   }
 
   #endLeadership(): void {
@@ -773,4 +702,36 @@ export function noLocksError(): VltavaError {
   const detail =
     'The member holds no records of this partition. Its locks ended with an earlier connection or leader, and the records are delivered again.'
   return new VltavaError('INVALID_RECORD_STATE', detail)
+}
+
+/** Longer than a worker's parked fetch. If no fetch has met the cause for this long, nobody is waiting for the records. */
+const BLOCKAGE_EXPIRY_MS = 10_000
+
+/** Remembers why the fetches of one share partition get none of its waiting records, and since when. */
+class BlockageTracker {
+  readonly #clock: Clock
+  #latest: { readonly detail: string; readonly sinceMs: number; readonly atMs: number } | null = null
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** The current blockage. Its duration counts only up to the latest fetch that met it, because the cause may have gone since. */
+  get current(): ShareBlockage | null {
+    if (this.#latest === null) return null
+    const { detail, sinceMs, atMs } = this.#latest
+    const nowMs = this.#clock.monotonicMs()
+    return nowMs - atMs > BLOCKAGE_EXPIRY_MS ? null : { detail, forMs: Math.floor(atMs - sinceMs) }
+  }
+
+  /** Called when a fetch has got none of the waiting records, with the cause in words. A change of the cause does not restart the time. */
+  record(detail: string): void {
+    const atMs = this.#clock.monotonicMs()
+    const sinceMs = this.current === null ? atMs : this.#latest!.sinceMs
+    this.#latest = { detail: detail.slice(0, DETAIL_MAX_CHARACTERS), sinceMs, atMs }
+  }
+
+  clear(): void {
+    this.#latest = null
+  }
 }

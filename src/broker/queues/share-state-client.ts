@@ -1,16 +1,18 @@
 // A partition's leader delivers the jobs of a queue, but the queue's group coordinator stores their state (the share partition). With this
-// class the leader loads that state and writes its changes. Writes to the same broker share a request.
+// file the leader loads that state, or begins one, and writes its changes. Writes to the same broker share a request.
 
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import { loadShareState, writeShareState } from '../../formats/protocol/queues/share-peer-apis.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { LeaderEpoch, TopicPartition } from '../../model/ids.ts'
+import type { LeaderEpoch, Offset, TopicPartition } from '../../model/ids.ts'
 import { HEADER_MAX_BYTES } from '../../model/limits.ts'
 import type { PermitGrant } from '../../model/queues/permits.ts'
-import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
+import type { QueuePolicy, QueueStart } from '../../model/queues/queue-policy.ts'
 import { GROUP_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import { PeerRequestBatcher, type PeerRequestOptions, type Peers } from '../cluster/peers.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import type { ListOffsetsHandler } from '../requests/list-offsets.ts'
 
 /** Added to the coordinator's own timeout, so that its error, which names the cause, arrives first. */
 const TIMEOUT_MARGIN_MS = 1_000
@@ -19,7 +21,7 @@ export interface SharePartitionId extends TopicPartition {
   readonly groupId: string
 }
 
-export type ShareStateWrite = RequestOf<typeof writeShareState>['writes'][number]
+type ShareStateWrite = RequestOf<typeof writeShareState>['writes'][number]
 
 export interface ConfirmedWrite {
   /** The queue's current settings. */
@@ -70,4 +72,38 @@ export class ShareStateClient {
   ): Promise<QueuePolicy> {
     return (await this.write({ ...write, sequence: 0, state: null, isCheck: true })).policy
   }
+}
+
+/**
+ * Returns the offset at which a queue begins in a partition for which it has no stored state: the log start, the latest offset for its
+ * isolation level, or the first record at or after a timestamp.
+ * `startsByRecovery` is set if the queue subscribed to the topic before the cluster's last forced recovery. That recovery may have lost the
+ * queue's state, and starting at the latest offset would skip the jobs that were sent since. So `atRecovery` asks for the offset at which
+ * the log ended right after the recovery, and the queue starts no later than there.
+ */
+export async function findStartOffset(
+  listOffsets: ListOffsetsHandler,
+  { id, role }: { readonly id: TopicPartition; readonly role: LeaderRole },
+  {
+    start,
+    startsByRecovery,
+  }: { readonly start: QueueStart; readonly startsByRecovery?: boolean | undefined },
+  { isolation }: QueuePolicy,
+): Promise<Offset> {
+  if (start.type === 'beginning') return role.log.logStartOffset
+  const target = { ...id, currentLeaderEpoch: role.leaderEpoch }
+  // The end is taken first, or a record that arrives between the two lookups would be skipped.
+  const end = await listOffsets.findOffset(
+    target,
+    { type: 'latest', atRecovery: startsByRecovery },
+    // A start by time also passes over the records that an open transaction holds back.
+    start.type === 'timestamp' ? 'read_uncommitted' : isolation,
+  )
+  const found =
+    start.type === 'timestamp'
+      ? await listOffsets.findOffset(target, { ...start, type: 'start-by-time' }, isolation)
+      : null
+  // The queue starts at `end` if no timestamp was asked for, or no record is that late. With `startsByRecovery`, `end` also caps the offset
+  // of a timestamp.
+  return found === null || (startsByRecovery && end!.offset < found.offset) ? end!.offset : found.offset
 }

@@ -4,14 +4,20 @@
 // Handing out records writes nothing, so a deposed leader would not notice its successor, and could deliver records that are accepted
 // there. Therefore a confirmed write is also a lease: records go out only shortly after one, and a new leader confirms no acknowledgement
 // until the last lease of its predecessor has run out.
+
 import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { NEVER } from '../../base/async/task-scope.ts'
 import type { Backoff } from '../../base/backoff.ts'
 import { patchedLength } from '../../base/byte-patch.ts'
+import type { SharePartition } from '../../core/queues/share-partition.ts'
+import type { SnapshotContext } from '../../core/queues/snapshot.ts'
+import { SnapshotPatcher } from '../../core/queues/snapshot.ts'
 import { VltavaError } from '../../model/errors.ts'
+import type { PermitReport } from '../../model/queues/permits.ts'
 import type { ShareStateChange } from '../../model/queues/share-state.ts'
-import type { FeatureContext } from '../feature/broker-feature.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { HostContext } from './share-context.ts'
 import type { ConfirmedWrite } from './share-state-client.ts'
 import { LEASE_MS, type PartitionWriter, type SharedWrites } from './shared-writes.ts'
 
@@ -30,27 +36,6 @@ const WRITE_BYTES_PER_MS = 2_000
 /** A second rate, for writes that send only a patch. The patch is small, but its whole snapshot is still encoded and compared. */
 const PATCHED_BYTES_PER_MS = 10_000
 
-export interface ShareStateWriterOptions extends Pick<FeatureContext, 'environment' | 'tasks'> {
-  /**
-   * Lets the partitions of one queue at this broker write at the same time, and so share a request. It delays writes that are not urgent.
-   */
-  readonly sharedWrites: SharedWrites
-  readonly revision: () => number
-  readonly snapshot: () => ShareStateChange
-  /**
-   * Sends one write. A null `state` only confirms the state epoch. With `mayWait`, the coordinator may hold the write briefly, to append it
-   * together with those of other leaders.
-   */
-  readonly send: (
-    sequence: number,
-    state: ShareStateChange | null,
-    mayWait: boolean,
-  ) => Promise<ConfirmedWrite>
-  readonly onConfirmed: (response: ConfirmedWrite) => void
-  /** Called if the coordinator refuses a write because a later load or reset has begun a new state epoch. */
-  readonly onFenced: (error: VltavaError) => void
-}
-
 interface Waiters {
   readonly sinceMs: number
   mayWait: boolean
@@ -60,7 +45,15 @@ interface Waiters {
 export class ShareStateWriter implements PartitionWriter {
   /** Why the last write failed; null if it succeeded. */
   lastError: VltavaError | null = null
-  readonly #options: ShareStateWriterOptions
+  readonly #context: HostContext
+  readonly #core: SharePartition
+  readonly #stateEpoch: number
+  readonly #onWriteStarted: () => PermitReport | undefined
+  readonly #onConfirmed: (response: ConfirmedWrite) => void
+  /** Lets the partitions of one queue at this broker write together, and so share a request. It delays writes that are not urgent. */
+  readonly #sharedWrites: SharedWrites
+  /** Encodes the state for each write, either whole or as the difference from the last confirmed one. */
+  readonly #patcher = new SnapshotPatcher()
   readonly #start: CoalescedTask
   /** The waiters of the next write, and those of the write in flight and of failed ones before it. */
   #next: Waiters | null = null
@@ -74,10 +67,22 @@ export class ShareStateWriter implements PartitionWriter {
   #confirmed = { sequence: 0, startedAtMs: Number.NEGATIVE_INFINITY, atMs: Number.NEGATIVE_INFINITY }
   #stopError: VltavaError | null = null
 
-  constructor(options: ShareStateWriterOptions) {
-    this.#options = options
+  /** @param onWriteStarted returns what the write reports about permits */
+  constructor(
+    context: HostContext,
+    core: SharePartition,
+    stateEpoch: number,
+    onWriteStarted: () => PermitReport | undefined,
+    onConfirmed: (response: ConfirmedWrite) => void,
+  ) {
+    this.#context = context
+    this.#core = core
+    this.#stateEpoch = stateEpoch
+    this.#onWriteStarted = onWriteStarted
+    this.#onConfirmed = onConfirmed
+    this.#sharedWrites = context.sharedWritesOf(context.id.groupId)
     const onFailure = (error: VltavaError): void => this.#onWriteFailed(error)
-    const loop = options.tasks.whenWoken(
+    const loop = context.tasks.whenWoken(
       { name: 'queue-state-write', onError: { retry: VltavaError, backoff: BACKOFF, onFailure } },
       async () => {
         if (!this.isIdle) await this.#write()
@@ -85,12 +90,17 @@ export class ShareStateWriter implements PartitionWriter {
       },
     )
     this.#start = new CoalescedTask(() => loop.wake())
-    options.sharedWrites.add(this)
+    this.#sharedWrites.add(this)
   }
 
   /** The number of the first write that begins after now. */
   get nextSequence(): number {
     return this.#sequence + 1
+  }
+
+  /** The memory for the snapshots from which patches are made. */
+  get sizeBytes(): number {
+    return this.#patcher.sizeBytes
   }
 
   get isIdle(): boolean {
@@ -107,7 +117,7 @@ export class ShareStateWriter implements PartitionWriter {
    * @param fetchSequence `nextSequence` when the fetch arrived
    */
   checkLease(fetchSequence: number): boolean {
-    const nowMs = this.#options.environment.clock.monotonicMs()
+    const nowMs = this.#context.environment.clock.monotonicMs()
     const { startedAtMs, atMs } = this.#confirmed
     if (nowMs < startedAtMs + LEASE_MS) return true
     const graceMs = SLOW_WRITE_GRACE_FACTOR * (atMs - startedAtMs)
@@ -123,7 +133,7 @@ export class ShareStateWriter implements PartitionWriter {
 
   /** Resolves once all changes so far are stored, or to the reason why that is unknown. Never rejects. */
   whenStored(): Promise<VltavaError | null> {
-    const revision = this.#options.revision()
+    const revision = this.#core.revision
     if (revision === this.#storedRevision) return Promise.resolve(null)
     const sent = revision === this.#sentRevision ? this.#inFlight.at(-1) : undefined
     return sent?.result.promise ?? this.confirm()
@@ -134,8 +144,8 @@ export class ShareStateWriter implements PartitionWriter {
    * queue's partitions at this broker, or after a short delay.
    */
   whenStoredLater(): Promise<VltavaError | null> {
-    this.#delayedRevision = this.#options.revision()
-    this.#options.sharedWrites.requestLater(this)
+    this.#delayedRevision = this.#core.revision
+    this.#sharedWrites.requestLater(this)
     return this.#nextWaiters().result.promise
   }
 
@@ -160,7 +170,7 @@ export class ShareStateWriter implements PartitionWriter {
 
   /** Starts a write if there are changes that no write has taken, and that may not wait. A failed write is repeated anyway. */
   storeChanges(): void {
-    const revision = this.#options.revision()
+    const revision = this.#core.revision
     if (revision !== this.#sentRevision && revision !== this.#delayedRevision) this.requestWrite()
   }
 
@@ -170,13 +180,12 @@ export class ShareStateWriter implements PartitionWriter {
    * first.
    */
   stop(error: VltavaError): void {
-    const { sharedWrites, send, snapshot } = this.#options
     this.#stopError = error
     for (const { result } of this.#inFlight) result.resolve(error)
     const result = this.#next?.result
-    if (!sharedWrites.remove(this)) result?.resolve(error)
+    if (!this.#sharedWrites.remove(this)) result?.resolve(error)
     else
-      send(++this.#sequence, snapshot(), false).then(
+      this.#send(++this.#sequence, this.#snapshot(), false).then(
         () => result?.resolve(null),
         () => result?.resolve(error),
       )
@@ -184,7 +193,7 @@ export class ShareStateWriter implements PartitionWriter {
 
   #nextWaiters(): Waiters {
     this.#next ??= {
-      sinceMs: this.#options.environment.clock.monotonicMs(),
+      sinceMs: this.#context.environment.clock.monotonicMs(),
       mayWait: true,
       result: deferred(),
     }
@@ -192,32 +201,65 @@ export class ShareStateWriter implements PartitionWriter {
   }
 
   async #write(): Promise<void> {
-    const { environment, tasks, sharedWrites, revision, snapshot, send, onConfirmed } = this.#options
+    const { environment, tasks } = this.#context
     const startedAtMs = environment.clock.monotonicMs()
     const waiters = this.#nextWaiters()
     this.#inFlight.push(waiters)
     this.#next = null
     const sequence = ++this.#sequence
-    this.#sentRevision = revision()
-    const state = this.#sentRevision === this.#storedRevision ? null : snapshot()
-    sharedWrites.onWrite(this, state !== null, startedAtMs)
-    const response = await send(sequence, state, waiters.mayWait && this.lastError === null)
+    this.#sentRevision = this.#core.revision
+    const state = this.#sentRevision === this.#storedRevision ? null : this.#snapshot()
+    this.#sharedWrites.onWrite(this, state !== null, startedAtMs)
+    const response = await this.#send(sequence, state, waiters.mayWait && this.lastError === null)
     if (this.#stopError !== null) return
     this.lastError = null
     this.#storedRevision = this.#sentRevision
     this.#confirmed = { sequence, startedAtMs, atMs: environment.clock.monotonicMs() }
     for (const { result } of this.#inFlight.splice(0)) result.resolve(null)
-    onConfirmed(response)
+    this.#patcher.onConfirmed()
+    this.#onConfirmed(response)
     const notBeforeMs = startedAtMs + (state === null ? 0 : spacingMsAfter(state))
     const waitMs = notBeforeMs - environment.clock.monotonicMs()
     if (waitMs >= 1) await tasks.sleep(waitMs)
   }
 
+  #snapshot(): ShareStateChange {
+    const { environment, role } = this.#context
+    const { leaderEpoch, log } = role
+    const core = this.#core
+    return this.#patcher.next(
+      { ...core.stateToStore, history: core.history.state, leaderEpoch, epochs: log.epochs.entries },
+      snapshotContextOf(environment),
+    )
+  }
+
+  /**
+   * Sends one write. A null `state` only confirms the state epoch. With `mayWait`, the coordinator may hold the write briefly, to append it
+   * together with those of other leaders.
+   */
+  #send(sequence: number, state: ShareStateChange | null, mayWait: boolean): Promise<ConfirmedWrite> {
+    const { stateClient, counts, id } = this.#context
+    counts.stateWrites++
+    counts.stateBytes += state?.snapshot.length ?? 0
+    return stateClient.write({
+      groupId: id.groupId,
+      topicId: id.topicId,
+      partition: id.partition,
+      stateEpoch: this.#stateEpoch,
+      sequence,
+      state,
+      mayWait,
+      permits: this.#onWriteStarted(),
+      attempts: { ...this.#core.attempts },
+    })
+  }
+
   #onWriteFailed(error: VltavaError): void {
-    const { environment, onFenced } = this.#options
+    const { environment, end } = this.#context
     this.lastError = error
+    // A later load or reset has begun a new state epoch.
     if (error.code === 'FENCED_STATE_EPOCH') {
-      onFenced(error)
+      end(new VltavaError('NOT_LEADER_OR_FOLLOWER', error.message))
       return
     }
     const overdueSinceMs = environment.clock.monotonicMs() - CONFIRMATION_TIMEOUT_MS
@@ -229,4 +271,8 @@ export class ShareStateWriter implements PartitionWriter {
 
 function spacingMsAfter({ snapshot, isPatch }: ShareStateChange): number {
   return snapshot.length / WRITE_BYTES_PER_MS + (isPatch ? patchedLength(snapshot) / PATCHED_BYTES_PER_MS : 0)
+}
+
+export function snapshotContextOf({ cpu, clock }: BrokerEnvironment): SnapshotContext {
+  return { cpu, nowMs: clock.monotonicMs(), wallMs: clock.wallMs() }
 }

@@ -1,3 +1,4 @@
+// What all parts of the timer coordinator share. A timer's *target* is the topic to which it is published when it is due.
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import { minIsrOf } from '../../core/metadata/eligible-replicas.ts'
 import { topicConfigOf } from '../../core/metadata/settings/topic-configs.ts'

@@ -1,3 +1,11 @@
+// Publishes the due timers of one partition of the timer topic to their target topics. It works in rounds: each round selects due timers,
+// reads them from the log, and writes them in one transaction, with a transactional id (a publisher) from a pool. Jobs with an id need no
+// transaction, and go through `publishJobs`.
+//
+// A target is in one round at a time, so its timers keep their order. Timers that their target does not take are blocked: they are set
+// aside, and tried again later. After a failed write the target is suspect, and gets rounds of its own, so that it cannot hold up the
+// others.
+
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER } from '../../base/async/task-scope.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'

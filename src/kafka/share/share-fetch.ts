@@ -6,11 +6,8 @@
 // for a native worker.
 
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import type {
-  ShareFetchPartition,
-  ShareFetchPartitionResult,
-  ShareMember,
-} from '../../broker/queues/share-sessions-api.ts'
+import type { ShareMember } from '../../broker/queues/member-session.ts'
+import type { ShareFetchPartition, ShareFetchPartitionResult } from '../../broker/queues/share-fetch.ts'
 import { shareFetchApi } from '../../formats/kafka-wire/apis/share-fetch.ts'
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import type { WireError } from '../../formats/protocol/error-schema.ts'

@@ -1,7 +1,7 @@
 // What ShareFetch and ShareAcknowledge both do for a partition: check it, apply its acknowledgements, and report its errors.
 import { groupBy } from '../../base/group-by.ts'
 import { toPartitionError } from '../../broker/common/partition-error.ts'
-import type { ShareMember, ShareSession } from '../../broker/queues/share-sessions-api.ts'
+import type { MemberSession, ShareMember } from '../../broker/queues/member-session.ts'
 import type { shareAcknowledgeApi, shareFetchApi } from '../../formats/kafka-wire/apis/share-fetch.ts'
 import { toWireError, type WireError, wireError } from '../../formats/protocol/error-schema.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -51,11 +51,11 @@ export class SharePartitions {
   readonly hints: LeaderHints
   readonly #call: ShareCall
   /** The member's session at this broker, which has its locks on the records that it has fetched. */
-  readonly #locks: ShareSession
+  readonly #locks: MemberSession
   /** Each topic is checked once, so that a denial is audited once. */
   readonly #denials = new Map<TopicId, WireError | null>()
 
-  constructor(call: ShareCall, locks: ShareSession) {
+  constructor(call: ShareCall, locks: MemberSession) {
     this.hints = new LeaderHints(call.broker, call.connection)
     this.#call = call
     this.#locks = locks

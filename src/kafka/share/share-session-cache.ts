@@ -2,7 +2,7 @@
 // records. A `KafkaShareSession` wraps that session, and adds what Kafka's protocol needs: an epoch that counts the requests, and the list
 // of partitions, which requests change incrementally.
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import type { ShareMember, ShareSession } from '../../broker/queues/share-sessions-api.ts'
+import type { MemberSession, ShareMember } from '../../broker/queues/member-session.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { FETCH_SESSION_PARTITIONS_MAX } from '../../model/limits.ts'
@@ -16,14 +16,14 @@ const EPOCH_MAX = 0x7fffffff
 type Broker = Pick<BrokerNode, 'shares' | 'fetch'>
 
 export class KafkaShareSession {
-  readonly locks: ShareSession
+  readonly locks: MemberSession
   readonly #broker: Broker
   readonly #partitions = new Map<PartitionKey, TopicPartition>()
   readonly #stopWatchingConnection: () => void
   #nextEpoch = 1
   #reservedBytes = 0
 
-  constructor(broker: Broker, locks: ShareSession, connection: KafkaClientConnection) {
+  constructor(broker: Broker, locks: MemberSession, connection: KafkaClientConnection) {
     this.locks = locks
     this.#broker = broker
     this.#stopWatchingConnection = connection.onClose(() => this.#freeMemory())
@@ -94,7 +94,7 @@ export class KafkaShareSession {
 export class ShareSessionCache {
   readonly #broker: Broker
   /** Keyed weakly by the native session, because the broker decides how many sessions there are, and when one ends. */
-  readonly #sessions = new WeakMap<ShareSession, KafkaShareSession>()
+  readonly #sessions = new WeakMap<MemberSession, KafkaShareSession>()
 
   constructor(broker: Broker) {
     this.#broker = broker

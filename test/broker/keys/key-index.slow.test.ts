@@ -88,7 +88,7 @@ describe('an indexed topic', () => {
     }
     const { partitions } = await run(
       handleAppend(
-        { ...keys, registry, counters, environment, budget: responseBudget, requestDiskReserve() {} },
+        { ...keys, registry, counters, environment, budget: responseBudget } as never,
         request,
         Buffer.concat([batch, batch, batch]),
       ),

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { ReadRequest, Replica } from '../../../src/broker/partition/replica-read.ts'
-import { scanJobRecords } from '../../../src/broker/queues/job-records.ts'
+import { scanJobRecords } from '../../../src/broker/queues/job-inspector.ts'
 import type { OffsetRange } from '../../../src/core/queues/record-ranges.ts'
 import { toReadBatches } from '../../../src/core/queues/response-batches.ts'
 import { compressBatch } from '../../../src/formats/record/batch-compression.ts'

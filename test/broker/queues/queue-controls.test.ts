@@ -12,18 +12,20 @@ describe('JOB-21: a leader whose coordinator stops responding', () => {
     const clock = new ManualClock()
     const queue = new Queue(1, { concurrencyLimit: 1 })
     const expiriesMs: number[] = []
-    const controls = new QueueControls({
-      environment: { clock } as never,
-      image: () => ({ groupConfigs: new Map() }) as never,
-      groupId: 'mail',
-      core: queue.core,
-      stateWriter: { isIdle: false, requestWrite: () => {} },
-      hasPredecessor: false,
-      readableEndOffset: () => 1,
-      hasSessions: () => true,
-      turns: { freeSlots: () => ({ count: 1, untilMs: Number.POSITIVE_INFINITY }) },
-      onExpired: () => expiriesMs.push(clock.monotonicMs()),
-    })
+    const controls = new QueueControls(
+      {
+        environment: { clock },
+        image: () => ({ groupConfigs: new Map() }),
+        id: { groupId: 'mail' },
+        readableEndOffset: () => 1,
+        hasSessions: () => true,
+        turns: { freeSlots: () => ({ count: 1, untilMs: Number.POSITIVE_INFINITY }) },
+        end: () => expiriesMs.push(clock.monotonicMs()),
+      } as never,
+      queue.core,
+      { isIdle: false, requestWrite: () => {} } as never,
+      false,
+    )
     for (const writeMs of writesMs) {
       const { wantedCount } = controls.onWriteStarted()!
       clock.advance(writeMs)

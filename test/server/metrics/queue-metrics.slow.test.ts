@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
-import type { SharePartitionStatus } from '../../../src/broker/queues/share-sessions-api.ts'
+import type { SharePartitionStatus } from '../../../src/broker/queues/share-context.ts'
 import { text } from '../../../src/client/node.ts'
 import { LAG_METRIC_PARTITIONS_MAX } from '../../../src/model/limits.ts'
 import { shareStateAt } from '../../../src/model/queues/share-state.ts'

@@ -10,7 +10,7 @@ import type { KeyIndex } from '../../../io/storage/keys/key-index.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { BrokerContext } from '../../cluster/broker-context.ts'
 import { toPartitionError } from '../../common/partition-error.ts'
-import { isCommitted, unconfirmed } from '../../keys/erasure-outcomes.ts'
+import { isCommitted, unconfirmed } from '../../keys/erase-flow.ts'
 import type { StoreContext } from '../common/store-context.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
 

@@ -51,7 +51,7 @@ export class RemoteHistory {
   /** Internal topics have download slots of their own, so that groups and timers do not wait for a large topic. */
   readonly #internalDownloads = new DownloadSlots()
 
-  /** @param beforeDiscard rejects if a replica that has fallen behind the objects may not yet empty its log, in order to start after them */
+  /** @param beforeDiscard rejects while a replica that has fallen behind the objects may not empty its log to start after them */
   constructor(context: RemoteReadContext, beforeDiscard: PartitionHistory['beforeDiscard']) {
     this.#context = context
     this.#beforeDiscard = beforeDiscard

@@ -7,7 +7,7 @@ export const KEY_MUTANTS: readonly Mutant[] = [
     name: 'a condition ignores the records that arrived during its lookup',
     item: 'KEY-01',
     edit: {
-      file: 'src/broker/keys/item-search.ts',
+      file: 'src/broker/keys/append-item.ts',
       text: 'this.#keyHash && tail.latest(this.#keyHash, range)',
       replacement: 'null as KeyEntry | null',
     },
@@ -18,7 +18,7 @@ export const KEY_MUTANTS: readonly Mutant[] = [
     name: 'an id is forgotten once its entry is in a run file',
     item: 'KEY-03',
     edit: {
-      file: 'src/broker/keys/item-search.ts',
+      file: 'src/broker/keys/append-item.ts',
       text: 'this.#findOriginal(lookup, range)',
       replacement: 'this.#findOriginal(lookup, { ...range, startOffset: index.tail.startOffset })',
     },
@@ -73,7 +73,7 @@ export const KEY_MUTANTS: readonly Mutant[] = [
     name: 'a condition fails without a confirmation of the leadership',
     item: 'KEY-23',
     edit: {
-      file: 'src/broker/keys/partition-append.ts',
+      file: 'src/broker/keys/append-flow.ts',
       text: 'this.#failedConditions.length > 0',
       replacement: 'this.#failedConditions.length < 0',
     },

@@ -1,20 +1,22 @@
-// The limits, checks and errors that the handlers of requests by key share, such as `append`, which writes with a condition or an id, and
-// `get-keys`, which reads the latest records of keys. They look keys up in the key index.
+// The context, limits, checks and errors that the handlers of requests by key share, such as `append`, which writes with a condition or an
+// id, and `get-keys`, which reads the latest records of keys. They look keys up in the key index.
 
 import type { WireError } from '../../formats/protocol/error-schema.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { KeyIndexes } from '../../io/storage/keys/key-indexes.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { TopicPartition } from '../../model/ids.ts'
+import type { PartitionIndex, TopicPartition } from '../../model/ids.ts'
 import { addKeyIndexCommand, describeKeyCheck, isKeyCheckRunning } from '../../model/key-check.ts'
 import { hasKeyIndex, KEYS_PER_REQUEST_MAX } from '../../model/keys.ts'
-import type { BrokerCounters } from '../common/broker-counters.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'
+import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { LeadershipConfirmer } from '../feature/leadership-confirmer.ts'
 import type { ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import type { JobIdServices } from './job-id-services.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import type { JobErrorEraser } from '../queues/job-error-eraser.ts'
+import type { ShareManager } from '../queues/share-manager.ts'
+import type { JobTimer } from '../timers/job-timer-client.ts'
+import type { TimerCoordinator } from '../timers/timer-coordinator.ts'
 import type { KeyLookup } from './key-lookup.ts'
 
 /** How long a request waits for an index that is behind. Its other partitions wait too, so the client retries after that. */
@@ -22,17 +24,41 @@ export const INDEX_WAIT_MAX_MS = 250
 /** Lookups in flight for one request. More would only queue for the thread pool, ahead of the writes. */
 export const LOOKUPS_IN_FLIGHT_MAX = 16
 
-export interface KeyServices {
-  readonly environment: BrokerEnvironment
-  readonly registry: PartitionRegistry
-  readonly counters: BrokerCounters
+export interface KeyContext extends FeatureContext {
   readonly budget: ResponseMemoryBudget
   readonly indexes: KeyIndexes
+  /** Finds records through the key index. */
   readonly lookup: KeyLookup
-  /** Lets every replica of the partition use the disk reserve for a while. */
-  readonly requestDiskReserve: (target: TopicPartition) => void
+  /** Proves that a leader had no successor when a request arrived, so that its response is not stale. */
   readonly leadership: LeadershipConfirmer
-  readonly jobs: JobIdServices
+  /** Some ids of jobs become free again once every queue has finished their job. */
+  readonly shares: ShareManager
+  /** A delayed job is not in the log yet: it waits as a timer, often on another broker. */
+  readonly timers: TimerCoordinator
+  /** Removes the stored error texts of erased jobs, which may quote their records. */
+  readonly jobErrors: JobErrorEraser
+  readonly partitionJobs: WeakMap<LeaderRole, PartitionJobs>
+}
+
+/** The timer of a delayed job, or the error of the request for it; null if the job has no timer. */
+export type TimerResult = JobTimer | VltavaError | null
+
+/** The state that all append requests for one partition share, for as long as this broker's leadership of it lasts. */
+export interface PartitionJobs {
+  /** The requests in flight that store the timer of a delayed job, by the job's key and id. */
+  readonly additions: Map<string, Promise<TimerResult>>
+  /**
+   * One map for each append request that is still being decided. It collects the additions that were in flight at any time during that
+   * request, because the request's own lookup of the timers may have missed them.
+   */
+  readonly overlapping: Set<Map<string, Promise<TimerResult>>>
+  /** The partitions of the timer topic that were found to have no delayed jobs for this topic. Lookups skip them until `untilMs`. */
+  empty: { readonly partitions: Set<PartitionIndex>; readonly untilMs: number } | null
+  /**
+   * Set after a lookup of timers has failed. Until this time, a request skips the lookup if all its ids are plain, which means that they
+   * have neither `unique` nor a delay. Such writes must not wait for timers that are unavailable.
+   */
+  plainIdsSkipUntilMs: number
 }
 
 export function requireKeyCount(count: number): void {
@@ -48,7 +74,7 @@ export function requireKeyCount(count: number): void {
  * error is retriable while that check runs.
  */
 export function indexRequiredError(
-  { registry }: Pick<KeyServices, 'registry'>,
+  { registry }: FeatureContext,
   { topicId }: TopicPartition,
   feature: string,
 ): VltavaError {
@@ -68,7 +94,7 @@ export function indexRequiredError(
 
 /** Throws unless the key belongs to this partition. In any other partition, the key would look absent. */
 export function requireKeyPartition(
-  { registry }: Pick<KeyServices, 'registry'>,
+  { registry }: FeatureContext,
   target: TopicPartition,
   key: Uint8Array,
 ): void {
