@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { apiVersionsApi } from '../../dist/formats/kafka-wire/apis/metadata.js'
 import { encodeRequest } from '../../dist/formats/kafka-wire/codec/frame.js'
-import { parseKafkaAddress } from '../../dist/model/kafka-address.js'
+import { parseKafkaAddress } from '../../dist/model/broker-addresses.js'
 import type { Figures } from './figures.js'
 import type { System } from './systems.js'
 

@@ -1,7 +1,7 @@
 // Tracks whether the cluster metadata is stale. All views share one poll.
 import { type ComponentChildren, createContext, type VNode } from 'preact'
 import { useCallback, useContext } from 'preact/hooks'
-import { STALE_METADATA_CAUSE, STALE_METADATA_EFFECT } from '../../src/model/stale-metadata.ts'
+import { STALE_METADATA_CAUSE, STALE_METADATA_EFFECT } from '../../src/model/quorum-texts.ts'
 import { SHORT_TIMEOUT, useClient } from './client.ts'
 import { usePoll } from './poll.ts'
 

@@ -2,7 +2,7 @@
 import type { VNode } from 'preact'
 import { useCallback } from 'preact/hooks'
 import type { NodeId, QuorumDescription, QuorumMember } from '../../src/client/browser.ts'
-import { NON_VOTER_REASONS } from '../../src/model/non-voter-states.ts'
+import { NON_VOTER_REASONS } from '../../src/model/quorum-texts.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePoll } from '../app/poll.ts'
 import { count } from '../ui/format.ts'

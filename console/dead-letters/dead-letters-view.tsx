@@ -9,7 +9,7 @@ import {
   describeHeldBack,
   describeReplay,
 } from '../../src/client/dead-letters/replay-result.ts'
-import { topicProgressGroup } from '../../src/model/queues/progress-groups.ts'
+import { topicProgressGroup } from '../../src/model/queues/dead-letter-format.ts'
 import { useClient } from '../app/client.ts'
 import { useAccess } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'

@@ -1,8 +1,11 @@
 // The permissions that listing and replaying dead letters need. Checking them first hides the actions that would be refused, and keeps
 // denied requests out of the audit log.
 import type { Admin, DeadLetterInfo } from '../../src/client/browser.ts'
-import { retryTopicName } from '../../src/model/queues/dead-letter-format.ts'
-import { sourceProgressGroup, topicProgressGroup } from '../../src/model/queues/progress-groups.ts'
+import {
+  retryTopicName,
+  sourceProgressGroup,
+  topicProgressGroup,
+} from '../../src/model/queues/dead-letter-format.ts'
 import { fetchAccess, type Requirement } from '../app/access.ts'
 
 /** The retry topic of the group that failed, or the source topic. */

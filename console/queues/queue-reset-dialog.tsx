@@ -1,7 +1,7 @@
 import type { VNode } from 'preact'
 import { useCallback, useMemo, useState } from 'preact/hooks'
-import { partitionName } from '../../src/client/admin/reassign-calls.ts'
 import type { QueueDescription, QueuePartitionReset, QueueResetTarget } from '../../src/client/browser.ts'
+import { partitionName } from '../../src/model/ids.ts'
 import { SHORT_TIMEOUT } from '../app/client.ts'
 import { usePoll } from '../app/poll.ts'
 import { useTimeZone } from '../app/preferences.ts'

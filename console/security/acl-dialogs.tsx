@@ -2,7 +2,6 @@ import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
 import { OPERATIONS_BY_RESOURCE } from '../../src/core/security/operations.ts'
-import { aclMatcher } from '../../src/model/acl-filter.ts'
 import {
   ACL_WILDCARD,
   type Acl,
@@ -10,6 +9,7 @@ import {
   type AclResource,
   ANY_PRINCIPAL,
   aclKey,
+  aclMatcher,
 } from '../../src/model/acls.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePermissions } from '../app/permissions.ts'

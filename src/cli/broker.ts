@@ -4,8 +4,9 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { BrokerListing, Drained, DrainOptions as Wanted } from '../client/admin/broker-admin.ts'
-import { followMoves, type MoveRound, movesOff, partitionName } from '../client/admin/reassign-calls.ts'
+import { followMoves, type MoveRound, movesOff } from '../client/admin/reassign-calls.ts'
 import type { Client } from '../client/client.ts'
+import { partitionName } from '../model/ids.ts'
 import {
   type CommonOptions,
   REQUEST_TIMEOUT_MS,

@@ -8,7 +8,7 @@ import { parseToken } from '../client/common/token.ts'
 import type { Consumer } from '../client/consumer/consumer.ts'
 import { requireComplete } from '../client/reads/transaction-wait.ts'
 import { FILTER_KEYS_MAX } from '../model/keys.ts'
-import { ISOLATION_LEVELS, type IsolationLevel } from '../model/transactions/transaction.ts'
+import { ISOLATION_LEVELS, type IsolationLevel } from '../model/transactions.ts'
 import { GroupReader, type GroupReaderOptions } from './records/group-reader.ts'
 import { QueueReader, type QueueReaderOptions } from './records/queue-reader.ts'
 import {

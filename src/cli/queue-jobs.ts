@@ -22,7 +22,7 @@ import {
   targetName,
 } from '../client/job-lookup.ts'
 import { bytes } from '../client/typed/codecs/codec.ts'
-import { type JobState, LISTED_JOB_STATES } from '../model/queues/job-states.ts'
+import { type JobState, LISTED_JOB_STATES } from '../model/queues/jobs.ts'
 import { printableBytes } from './records/record-format.ts'
 import { encodeBytes } from './records/record-json.ts'
 import { type CommonOptions, requireYes, withClient } from './terminal/client-options.ts'

@@ -27,8 +27,8 @@ import {
   SHARE_LOCK_MAX_MS,
   SHARE_LOCK_MIN_MS,
 } from '../model/limits.ts'
-import { parseRate } from '../model/queues/rate-limit.ts'
-import { ISOLATION_LEVELS } from '../model/transactions/transaction.ts'
+import { parseRate } from '../model/queues/queue-policy.ts'
+import { ISOLATION_LEVELS } from '../model/transactions.ts'
 import { addJobCommands } from './queue-jobs.ts'
 import {
   type CommonOptions,

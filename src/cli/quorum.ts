@@ -2,7 +2,7 @@
 // that follows the metadata log without a vote.
 import type { Command } from 'commander'
 import type { QuorumDescription, QuorumMember } from '../client/admin/quorum-admin.ts'
-import { NON_VOTER_REASONS } from '../model/non-voter-states.ts'
+import { NON_VOTER_REASONS } from '../model/quorum-texts.ts'
 import {
   type CommonOptions,
   REQUEST_TIMEOUT_MS,

@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import { printableLine } from '../base/printable.ts'
 import type { StandbyDescription } from '../client/admin/standby-admin.ts'
 import type { NodeId } from '../model/ids.ts'
-import { nodesText, recoveryLossText } from '../model/standby/standby-text.ts'
+import { nodesText, recoveryLossText } from '../model/standby/standby-status.ts'
 import {
   type CommonOptions,
   REQUEST_TIMEOUT_MS,

@@ -12,7 +12,7 @@ import {
 import { text } from '../client/typed/codecs/schema-codecs.ts'
 import { toVltavaError } from '../model/errors.ts'
 import { TIMER_DELAY_MAX_MS } from '../model/limits.ts'
-import { describeSchedule, SCHEDULE_DURATION_MIN_MS } from '../model/timers/schedule.ts'
+import { describeSchedule, SCHEDULE_DURATION_MIN_MS } from '../model/timers.ts'
 import { encodeBytes } from './records/record-json.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import type { RunAction } from './terminal/command-entry.ts'

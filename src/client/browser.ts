@@ -20,19 +20,24 @@ export type { Logger } from '../base/logger-adapter.ts'
 export type { Duration, Size } from '../base/units.ts'
 export type { RecordHeader } from '../formats/record/batch-builder.ts'
 export type { Acl, AclOperation, AclPattern, AclPermission, AclResource } from '../model/acls.ts'
-export { ERRORS, type ErrorName, type ErrorRow } from '../model/error-codes.ts'
-export { type EpochPosition, VltavaError, type VltavaErrorOptions } from '../model/errors.ts'
+export {
+  type EpochPosition,
+  ERRORS,
+  type ErrorName,
+  type ErrorRow,
+  VltavaError,
+  type VltavaErrorOptions,
+} from '../model/errors.ts'
 export type { ClusterId, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId } from '../model/ids.ts'
 export type { ProblemSubject } from '../model/problems.ts'
 export type { DeadLetterInfo } from '../model/queues/dead-letter-format.ts'
-export type { JobState, ListedJobState } from '../model/queues/job-states.ts'
-export type { JobStatusState } from '../model/queues/jobs.ts'
+export type { JobState, JobStatusState, ListedJobState } from '../model/queues/jobs.ts'
 export type { QueuePolicy, QueuePolicyConflict, QueueRateLimit } from '../model/queues/queue-policy.ts'
 export type { ShareHold, SharePauseReason } from '../model/queues/share-state.ts'
 export type { Quota, QuotaEntity, QuotaName, QuotaValues } from '../model/quotas.ts'
 export type { MoveProgress } from '../model/standby/move-progress.ts'
-export type { TimerSchedule } from '../model/timers/schedule.ts'
-export type { IsolationLevel, TransactionState } from '../model/transactions/transaction.ts'
+export type { TimerSchedule } from '../model/timers.ts'
+export type { IsolationLevel, TransactionState } from '../model/transactions.ts'
 export type { ScramMechanism, UserListing } from '../model/users.ts'
 export type { AclAdmin, AclFilter, NewAcl } from './admin/acl-admin.ts'
 export type {

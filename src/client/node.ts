@@ -15,8 +15,7 @@ import { type CreateClientOptions, resolveCreateClientOptions } from './common/c
 import { createDefaultLog } from './common/environment.ts'
 
 /** Every error code by name, with its number on the wire, its default message, and whether it is `retriable` and `definite`. */
-export { ERRORS } from '../model/error-codes.ts'
-export { VltavaError } from '../model/errors.ts'
+export { ERRORS, VltavaError } from '../model/errors.ts'
 // The Node and browser entry points export the same types.
 export type * from './browser.ts'
 export { PermanentError } from './groups/permanent-error.ts'

@@ -19,7 +19,7 @@ import { type CreateReaderOptions, resolveCreateReaderOptions } from './reader/r
 export type { Log, LogFields } from '../base/log.ts'
 export type { Logger } from '../base/logger-adapter.ts'
 export type { RecordHeader } from '../formats/record/batch-builder.ts'
-export type { ErrorName } from '../model/error-codes.ts'
+export type { ErrorName } from '../model/errors.ts'
 export { type EpochPosition, VltavaError } from '../model/errors.ts'
 export type { StartPosition, StartPositions } from './cluster/start-position.ts'
 export type { Auth, PasswordAuth, TokenAuth } from './common/auth.ts'

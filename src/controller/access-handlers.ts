@@ -23,7 +23,7 @@ import {
   describeUsers,
 } from '../formats/protocol/security/access-admin.ts'
 import { decodeWire, encodeWire } from '../formats/protocol/wire/codec.ts'
-import { aclMatcher } from '../model/acl-filter.ts'
+import { aclMatcher } from '../model/acls.ts'
 import { SECURITY_ENTRIES_PER_PAGE_MAX } from '../model/limits.ts'
 import { quotaMatcher, toQuotaValueList } from '../model/quotas.ts'
 import { toUserListing } from '../model/users.ts'

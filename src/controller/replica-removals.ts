@@ -35,8 +35,8 @@ import {
 import type { Connection } from '../io/net/connection.ts'
 import { VltavaError } from '../model/errors.ts'
 import { type NodeId, type PartitionKey, partitionKey, type TopicPartition } from '../model/ids.ts'
-import { untrustedRanges } from '../model/object-storage/log-damage.ts'
 import { describeRanges, type OffsetRange } from '../model/object-storage/offset-ranges.ts'
+import { untrustedRanges } from '../model/object-storage/remote-log.ts'
 import type { QuorumContext } from './controller.ts'
 
 const REQUEST_TIMEOUT = { timeoutMs: 10_000 } as const

@@ -16,7 +16,7 @@ import type { VersionedRecord } from '../client/typed/keys/topic-keys.ts'
 import { VltavaError } from '../model/errors.ts'
 import { hasKeyIndex } from '../model/keys.ts'
 import { TIMER_DELAY_MAX_MS } from '../model/limits.ts'
-import { PUBLISHED_TIMER_HEADERS } from '../model/timers/timer-headers.ts'
+import { PUBLISHED_TIMER_HEADERS } from '../model/timers.ts'
 import { REQUEST_TIMEOUT_MS, Reservation } from './common/budgets.ts'
 import { HttpError, isConflict, jsonReply, type Reply } from './common/reply.ts'
 import {

@@ -1,8 +1,10 @@
-// ACLs in Kafka's model: a principal from a host is allowed or denied an operation on a resource.
+// ACLs in Kafka's model, where a principal from a host is allowed or denied an operation on a resource, and the filters that select them.
+// The enums are in Kafka's order. The metadata log stores their indexes, so only append to them.
 import { oneOf, type Schema, struct, text } from '../base/schema.ts'
 import { canonicalIpOrRange } from './ip-address.ts'
 import { IP_ADDRESS_MAX_CHARACTERS, PRINCIPAL_MAX_CHARACTERS, TOPIC_NAME_MAX_CHARACTERS } from './limits.ts'
-import { nameValidationError } from './plain-name.ts'
+import { nameValidationError } from './login.ts'
+import { type PrincipalIndex, principalMatcher } from './principal-matching.ts'
 
 // The ACL enums are in Kafka's order. The metadata log stores their indexes, so only append to them.
 export const ACL_RESOURCES = ['topic', 'group', 'cluster', 'transactional-id'] as const
@@ -92,4 +94,46 @@ export function aclValidationError({ principal, host, resource, name, pattern }:
 
 export function affectsClusterAlter({ resource, operation }: Acl): boolean {
   return resource === 'cluster' && (operation === 'alter' || operation === 'all')
+}
+
+/**
+ * Selects ACLs to list or delete, like Kafka's AclBindingFilter. Values are compared literally: the operation `all` matches only ACLs for
+ * `all`, `User:*` only ACLs for `User:*`, and a CIDR range only ACLs for that range. Certificate subjects match in any spelling. A null
+ * field matches any value.
+ */
+export type AclQuery = { readonly [Field in Exclude<keyof Acl, 'pattern'>]: Acl[Field] | null } & {
+  /** `match` selects every ACL that applies to the named resource: literal, prefixed or wildcard. */
+  readonly pattern: AclPattern | 'match' | null
+}
+
+/** An `index` of the principals in all ACLs speeds up matching many filters. */
+export function aclMatcher(query: AclQuery, index?: PrincipalIndex): (acl: Acl) => boolean {
+  const { resource, principal, host, operation, permission } = withCanonicalHost(query)
+  const isPrincipal = principal === null ? null : principalMatcher(principal, index)
+  return (acl) =>
+    (resource === null || resource === acl.resource) &&
+    (host === null || host === acl.host) &&
+    (operation === null || operation === acl.operation) &&
+    (permission === null || permission === acl.permission) &&
+    matchesName(query, acl) &&
+    (isPrincipal === null || isPrincipal(acl.principal))
+}
+
+function matchesName({ name, pattern }: AclQuery, acl: Acl): boolean {
+  if (pattern !== 'match')
+    return (pattern === null || pattern === acl.pattern) && (name === null || name === acl.name)
+  if (name === null) return true
+  return acl.pattern === 'prefixed'
+    ? name.startsWith(acl.name)
+    : acl.name === name || acl.name === ACL_WILDCARD
+}
+
+/** Whether the filter identifies a single ACL, so that it can be looked up by key instead of scanning. */
+export function isExact(query: AclQuery): query is Acl {
+  return query.pattern !== 'match' && !Object.values(query).includes(null)
+}
+
+export function withCanonicalHost<Query extends AclQuery>(query: Query): Query {
+  const host = query.host === null ? null : canonicalIpOrRange(query.host)
+  return host === null ? query : { ...query, host }
 }

@@ -1,14 +1,14 @@
 // Parses a certificate subject as tools print it (RFC 4514, RFC 1779, OpenSSL, Java), and formats it canonically. As in Kafka,
 // the order of RDNs and the case and inner spaces of values are significant.
 
-export interface Attribute {
+interface Attribute {
   /** OpenSSL's short name, which Node reports. For a type that ATTRIBUTE_TYPES lacks: the OID or the name as written. */
   readonly type: string
   readonly value: string
 }
 
 /** The RDNs, most specific first. Each has one attribute or several. */
-export type DistinguishedName = readonly (readonly Attribute[])[]
+type DistinguishedName = readonly (readonly Attribute[])[]
 
 /** The OID, OpenSSL's short name, and the names that other tools use. */
 const ATTRIBUTE_TYPES: readonly (readonly [oid: string, name: string, ...aliases: string[]])[] = [

@@ -10,7 +10,7 @@ const FILES_OR_CONNECTIONS_MIN = 8
 /** One in eight connections is reserved for other nodes, which need one each (two while reconnecting). */
 const PEER_CONNECTIONS_DIVISOR = 8
 
-export interface FileDescriptorLimits {
+interface FileDescriptorLimits {
   /** Maximum open files in the data directory, regardless of the partition count. */
   readonly files: number
   readonly connections: number

@@ -1,3 +1,4 @@
+// The names, kinds and states of consumer groups, and the rules for a group's name.
 import { VltavaError } from './errors.ts'
 import type { TopicName } from './ids.ts'
 import { GROUP_NAME_MAX_CHARACTERS } from './limits.ts'

@@ -34,3 +34,11 @@ export const topicIdSchema = text<TopicId>(22, ID_128_BIT_FORMAT)
 export const clusterIdSchema = text<ClusterId>(22, ID_128_BIT_FORMAT)
 export const directoryIdSchema = text<DirectoryId>(22, ID_128_BIT_FORMAT)
 export const incarnationIdSchema = text<IncarnationId>(22, ID_128_BIT_FORMAT)
+
+/** The id of a forced recovery: the generation, which counts the recoveries of the cluster, and then a random part with a checksum. */
+export const RECOVERY_ID_FORMAT = {
+  regex: /^[1-9]\d{0,5}-[0-9a-f]{16}$/,
+  meaning: 'a number, a hyphen and 16 hexadecimal digits',
+} as const
+
+export const recoveryIdSchema = /* @__PURE__ */ text(23, RECOVERY_ID_FORMAT)

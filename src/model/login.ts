@@ -2,7 +2,6 @@
 // client that logs in with a token that the cluster has issued may also have scopes, which restrict it to some topics, groups or keys.
 import { isWellFormed } from '../base/unicode.ts'
 import { GROUP_NAME_MAX_CHARACTERS, TOKEN_SCOPES_MAX } from './limits.ts'
-import { nameValidationError } from './plain-name.ts'
 
 export const ANONYMOUS_PRINCIPAL = 'User:ANONYMOUS'
 
@@ -70,4 +69,16 @@ function scopeKeyValidationError({ resource, key, keyPrefix }: Scope): string | 
 
 export function userNameOf(principal: string): string {
   return principal.replace(/^User:/, '')
+}
+
+const INVALID_CHARACTERS = /[\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}]|^\s|\s$/u
+
+/** Validates names in users, ACLs and quotas. Operators must be able to read them in a table and to retype them. */
+export function nameValidationError(subject: string, name: string, charactersMax: number): string | null {
+  if (name.length === 0 || name.length > charactersMax) {
+    return `${subject} has 1 to ${charactersMax} characters, got ${name.length}.`
+  }
+  return INVALID_CHARACTERS.test(name)
+    ? `${subject} has no control characters, and no space at either end.`
+    : null
 }

@@ -5,7 +5,7 @@
 // an entry if a node that ignores it would build a different metadata image.
 import { integer } from '../base/schema.ts'
 
-export type MetadataFormatChange =
+type MetadataFormatChange =
   /** A new value for the `cause` field of a metadata record; `before` is written instead until the upgrade is finalized. */
   | { readonly cause: string; readonly before: string }
   /** A new field of a record. Until the upgrade is finalized, the field must have the value `without`. */

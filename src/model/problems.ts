@@ -1,5 +1,7 @@
 // Every problem that Vltava can report. `cluster health`, the console's overview, the metrics and the alert rules all use this table.
-import type { NodeId, PartitionIndex } from './ids.ts'
+
+import { operand, shellQuote, withOptions } from '../base/printable.ts'
+import type { NodeId, Offset, PartitionIndex } from './ids.ts'
 
 /**
  * Worst first; a fault that was seen outranks what could not be seen. `unavailable`, `degraded` and `unknown` hold up a rolling
@@ -195,4 +197,10 @@ export function compareSeverities(
   b: { readonly severity: ProblemSeverity },
 ): number {
   return PROBLEM_SEVERITIES.indexOf(a.severity) - PROBLEM_SEVERITIES.indexOf(b.severity)
+}
+
+/** The arguments of the `vltava` command that deletes the records before an offset, for messages that suggest it as a remedy. */
+export function deleteRecordsCommand(topic: string, partition: PartitionIndex, before: Offset): string {
+  const options = ` --partition ${partition} --before ${before}`
+  return withOptions(`topic delete-records ${operand(shellQuote(topic))}`, options)
 }

@@ -2,7 +2,7 @@
 import { decimal, list, nullable, oneOf, type Schema, struct, text } from '../base/schema.ts'
 import { canonicalIp } from './ip-address.ts'
 import { IP_ADDRESS_MAX_CHARACTERS, PRINCIPAL_MAX_CHARACTERS } from './limits.ts'
-import { nameValidationError } from './plain-name.ts'
+import { nameValidationError } from './login.ts'
 import { principalMatcher } from './principal-matching.ts'
 
 /** The metadata log stores a quota name as its index in this list, so only append to it. */

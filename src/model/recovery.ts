@@ -1,12 +1,23 @@
 // A forced recovery (`vltava cluster recover`) rebuilds a cluster that has lost its controller quorum from one surviving node. It keeps the
 // cluster id, but starts a new history, which a recovery id names. Nodes of two histories must never exchange a message
-// (docs/adr/0068-a-recovery-starts-a-new-history.md). This file has the recovery as the metadata stores it, and the comparison of
-// histories.
-import { type Infer, integer, list, optional, struct } from '../base/schema.ts'
-import { leaderEpochSchema, metadataOffsetSchema, nodeIdSchema } from './id-schemas.ts'
+// (docs/adr/0068-a-recovery-starts-a-new-history.md). This file has the recovery as the metadata stores it, the comparison of histories,
+// the copies among which an operator chooses, and how members of groups notice a recovery.
+import { boolean, type Infer, integer, list, nullable, optional, struct } from '../base/schema.ts'
+import {
+  INT32_MAX,
+  leaderEpochOrNoneSchema,
+  leaderEpochSchema,
+  metadataOffsetSchema,
+  nodeIdSchema,
+  offsetSchema,
+  partitionIndexSchema,
+  recoveryIdSchema,
+  topicIdSchema,
+} from './id-schemas.ts'
 import type { ClusterId, NodeId } from './ids.ts'
 import { NODES_MAX } from './limits.ts'
-import { recoveryIdSchema } from './recovery-id-schema.ts'
+import { lineageSchema } from './metadata-lineage.ts'
+import { epochEntrySchema } from './unclean-election.ts'
 
 export const recoverySchema = struct({
   /** Every node of the recovered cluster also has it in its data directory. */
@@ -63,7 +74,7 @@ export interface NodeHistory {
  * - `conflict`: the other node is of an earlier history, or of a rival recovery with the same generation. Or it has a later recovery id but
  *   has joined no cluster, so that nothing shows that the recovery was of this node's cluster.
  */
-export type HistoryRelation = 'compatible' | 'adopt' | 'superseded' | 'conflict'
+type HistoryRelation = 'compatible' | 'adopt' | 'superseded' | 'conflict'
 
 /** The cluster ids must be equal where both are known. */
 export function compareHistories(own: NodeHistory, other: NodeHistory): HistoryRelation {
@@ -73,4 +84,63 @@ export function compareHistories(own: NodeHistory, other: NodeHistory): HistoryR
   if (lead === 0) return 'conflict'
   if (own.clusterId === null) return 'adopt'
   return other.clusterId === null ? 'conflict' : 'superseded'
+}
+
+/** Bounds the list of logs. It is far more than one node can host. */
+const LOGS_MAX = 200_000
+export const COPY_EPOCHS_MAX = 10
+
+const logEndSchema = struct({
+  topicId: topicIdSchema,
+  partition: partitionIndexSchema,
+  /** The end of the log, or on a standby that of its point. */
+  endOffset: offsetSchema,
+  /** The leader epoch of the record before `endOffset`; -1 if there is none. */
+  lastEpoch: leaderEpochOrNoneSchema,
+  /** The last leader epochs of the log, oldest first. Absent for a point. */
+  epochs: optional(list(epochEntrySchema, COPY_EPOCHS_MAX)),
+})
+
+export type LogEnd = Infer<typeof logEndSchema>
+
+// Describes one node's copy of the cluster's data: how far its metadata and each of its logs reach. A forced recovery rebuilds the cluster
+// from a single node (ADR 68), and compares these descriptions to see whether another node has more. A standby describes its point, because
+// a recovery takes its logs back to that point. Any other node describes the ends of its logs.
+export const copySchema = struct({
+  /** The end of the metadata that the node's controller has applied; null if the node has none, and so cannot be recovered. */
+  metadataOffset: nullable(metadataOffsetSchema),
+  /** Whether the node is a standby. */
+  isStandby: boolean(),
+  /** The wall time of a standby's point; otherwise null. */
+  pointAtMs: nullable(integer(0, Number.MAX_SAFE_INTEGER)),
+  /** null if a standby has no point, or if another broker has not opened its logs since it started. */
+  logs: nullable(list(logEndSchema, LOGS_MAX)),
+  /** The lineage of the metadata that the node's controller has applied; absent if the node has none. */
+  lineage: optional(lineageSchema),
+})
+
+export type Copy = Infer<typeof copySchema>
+
+// A running member can find that its group or queue is gone for two reasons. An operator may have deleted it. Or a forced recovery, which
+// rebuilds a cluster from an older copy of its data (ADR 68), may have undone its creation; the member must then skip no record. To tell
+// the two apart, a member remembers the coordinator's position: where `__consumer_offsets` ended when it saw the group.
+export const coordinatorPositionSchema = /* @__PURE__ */ struct({
+  /** How often the cluster has been recovered. */
+  recoveryCount: integer(0, INT32_MAX),
+  /** The log end offset of the group's partition of `__consumer_offsets`. */
+  endOffset: offsetSchema,
+  /** The offset at which that log ended after the last recovery; 0 if there was none. */
+  endOffsetAtRecovery: offsetSchema,
+})
+
+export type CoordinatorPosition = Infer<typeof coordinatorPositionSchema>
+
+/** Whether a recovery may have removed a part of what the coordinator had stored at `seen`. */
+export function mayBeUndone(
+  seen: Pick<CoordinatorPosition, 'recoveryCount' | 'endOffset'>,
+  now: CoordinatorPosition,
+): boolean {
+  const recoveries = now.recoveryCount - seen.recoveryCount
+  // Only the offset of the last recovery is known, so after several recoveries anything may be undone.
+  return recoveries > 1 || (recoveries === 1 && seen.endOffset > now.endOffsetAtRecovery)
 }

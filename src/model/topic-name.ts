@@ -2,7 +2,7 @@
 // state.
 import { VltavaError } from './errors.ts'
 import { OFFSETS_TOPIC } from './group-names.ts'
-import type { TopicName } from './ids.ts'
+import type { PartitionIndex, TopicName } from './ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from './limits.ts'
 
 /** The internal topic that stores the state of each transactional id. */
@@ -58,4 +58,14 @@ export function topicNameValidationError(name: string): string | null {
 /** Like `checkTopicName`, but also accepts the coordinators' topics. */
 export function checkExistingTopicName(name: string): TopicName {
   return isCoordinatorTopic(name) ? name : checkTopicName(name)
+}
+
+/**
+ * The partition of an internal topic that stores this key, such as a group id. That partition's leader is the key's coordinator. As in
+ * Kafka, it is abs(key.hashCode()) % partitions, where abs(Integer.MIN_VALUE) is 0.
+ */
+export function partitionForCoordinatorKey(key: string, partitions: number): PartitionIndex {
+  let hash = 0
+  for (let i = 0; i < key.length; i++) hash = (Math.imul(hash, 31) + key.charCodeAt(i)) | 0
+  return (Math.abs(hash) % 2 ** 31) % partitions
 }

@@ -1,9 +1,7 @@
-// The data of an unclean election, which gives a leaderless partition a leader that may lack committed records (KIP-966). Each replica
-// sends the controller a report of its log. The controller compares the reports, and makes a plan: which replica to elect, and what each
-// other replica would lose.
-
+// How the controller learns what the replicas' logs hold, and the plan of an unclean election, which gives a leaderless partition a leader
+// that may lack committed records (KIP-966). Each replica sends the controller a report of its log. The controller compares the reports,
+// and plans which replica to elect, and what each other replica would lose.
 import { boolean, type Infer, list, nullable, oneOf, optional, struct, text } from '../base/schema.ts'
-import { epochEntrySchema } from './epoch-entry.ts'
 import {
   leaderEpochOrNoneSchema,
   leaderEpochSchema,
@@ -20,6 +18,14 @@ const ELECTION_PAGE_REPLICAS_MAX = 10_000
 
 /** The leader epochs in one report. Logs that diverged before these epochs are compared as if they had nothing in common. */
 export const REPORTED_EPOCHS_MAX = 50
+
+/** Where a leader epoch begins in a log. Two logs are compared by their lists of these. */
+export const epochEntrySchema = struct({
+  /** The leader epoch. */
+  epoch: leaderEpochSchema,
+  /** The offset of the epoch's first record. */
+  startOffset: offsetSchema,
+})
 
 // In a tiered partition, the old records are objects in the object store, and `isBehindObjects` compares the local log with those.
 // `refusedLeader` is set by a follower that had committed records which its last leader lacked, and so refused to truncate them.
@@ -111,3 +117,16 @@ export function* electionPages<T>(all: Iterable<T>, replicasOf: (one: T) => numb
   }
   if (page.length > 0) yield page
 }
+
+// A log conflict: the leader of a partition lacks records that another replica has, and that are or may be committed. The replica must not
+// simply truncate them. A broker reports the conflict in its heartbeat, and the controller decides which log wins (ADR 92).
+export const logConflictSchema = struct({
+  topicId: topicIdSchema,
+  partition: partitionIndexSchema,
+  /** The epoch of the leader that lacks the records. */
+  leaderEpoch: leaderEpochSchema,
+  /** The replica that has them. If that is the sender, they are committed; otherwise they may be. */
+  replicaId: nodeIdSchema,
+})
+
+export type LogConflict = Infer<typeof logConflictSchema>

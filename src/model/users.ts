@@ -7,8 +7,7 @@ import {
   SCRAM_SALT_MAX_BYTES,
   USER_NAME_MAX_CHARACTERS,
 } from './limits.ts'
-import { ANONYMOUS_PRINCIPAL } from './login.ts'
-import { nameValidationError } from './plain-name.ts'
+import { ANONYMOUS_PRINCIPAL, nameValidationError } from './login.ts'
 
 export const SCRAM_MECHANISMS = ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const
 export type ScramMechanism = (typeof SCRAM_MECHANISMS)[number]

@@ -10,7 +10,7 @@ import {
 import { isBeingAdded } from '../core/metadata/reassignment.ts'
 import type { HttpHandler, HttpRequest, HttpResponse } from '../io/net/transport.ts'
 import type { BrokerEpoch, ClusterId, NodeId } from '../model/ids.ts'
-import { STALE_METADATA_WARNING } from '../model/stale-metadata.ts'
+import { STALE_METADATA_WARNING } from '../model/quorum-texts.ts'
 
 /** Identifies the responding node, so that a launcher can tell its own node from another one on the same port. */
 interface NodeIdentity {

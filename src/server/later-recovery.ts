@@ -14,8 +14,7 @@ import { joinPath } from '../io/storage/files/file-system.ts'
 import type { LogDirectory } from '../io/storage/log-directory.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
-import type { NodeAddress } from '../model/recovery.ts'
-import { COPY_EPOCHS_MAX, type Copy, type LogEnd } from '../model/standby/copy.ts'
+import { COPY_EPOCHS_MAX, type Copy, type LogEnd, type NodeAddress } from '../model/recovery.ts'
 import type { Environment } from './node-environment.ts'
 
 export interface InquiryOptions {

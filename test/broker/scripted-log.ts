@@ -2,7 +2,7 @@
 import type { Random } from '../../src/base/random.ts'
 import type { LeaderRole } from '../../src/broker/partition/leader-role.ts'
 import { type Offset, partitionKey } from '../../src/model/ids.ts'
-import type { IsolationLevel } from '../../src/model/transactions/transaction.ts'
+import type { IsolationLevel } from '../../src/model/transactions.ts'
 import type { NodeServer } from '../../src/server/node-server.ts'
 import { batchOf, record } from '../formats/record/batches.ts'
 

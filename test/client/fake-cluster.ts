@@ -30,8 +30,7 @@ import { registerHandshake } from '../../src/io/net/handshake.ts'
 import { type Call, type HandlerResult, Router } from '../../src/io/net/router.ts'
 import type { Listener, ListenerFactory } from '../../src/io/net/transport.ts'
 import { createNodeCpu } from '../../src/io/platform/node/node-cpu.ts'
-import type { ErrorName } from '../../src/model/error-codes.ts'
-import { toVltavaError, VltavaError } from '../../src/model/errors.ts'
+import { type ErrorName, toVltavaError, VltavaError } from '../../src/model/errors.ts'
 
 const CLUSTER_ID = 'AAAAAAAAAAAAAAAAAAAAAA'
 

@@ -1,7 +1,7 @@
 // Holds docs/reference/errors.md to the table of errors, and the operations pages to the codes in it.
 import { describe, expect, it } from 'vitest'
 import { KAFKA_ERRORS } from '../../src/kafka/serving/kafka-errors.ts'
-import { ERRORS, type ErrorRow } from '../../src/model/error-codes.ts'
+import { ERRORS, type ErrorRow } from '../../src/model/errors.ts'
 import { expectGenerated, readDocument } from './documents.ts'
 import { code, table } from './markdown.ts'
 

@@ -4,7 +4,7 @@ import { WebSocket } from 'ws'
 import type { LocalCluster } from '../../src/cli/local/local-cluster.ts'
 import { type Client, createClient } from '../../src/client/node.ts'
 import { APIS } from '../../src/formats/protocol/wire/api-table.ts'
-import { ERRORS } from '../../src/model/error-codes.ts'
+import { ERRORS } from '../../src/model/errors.ts'
 import { destroyCluster, runCommand, startCluster } from './command.ts'
 
 /** A client made by hand: a bare WebSocket and msgpack, nothing of ours. */

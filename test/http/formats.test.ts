@@ -7,8 +7,7 @@ import { Feed, FeedBuffer } from '../../src/http/reads/feeds.ts'
 import { PartitionCursor } from '../../src/http/reads/partition-cursor.ts'
 import { parseCreate } from '../../src/http/streams/stream-routes.ts'
 import { formatState, parseState } from '../../src/http/streams/stream-state.ts'
-import { ERRORS, type ErrorName } from '../../src/model/error-codes.ts'
-import { VltavaError } from '../../src/model/errors.ts'
+import { ERRORS, type ErrorName, VltavaError } from '../../src/model/errors.ts'
 import { parseEvents } from './stage.ts'
 
 it('HTTP-02: every error of the client -> a write that may be stored is 504, and never a 4xx', () => {

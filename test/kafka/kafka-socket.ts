@@ -4,7 +4,7 @@ import { type Deferred, deferred } from '../../src/base/async/deferred.ts'
 import type { KafkaApi } from '../../src/formats/kafka-wire/codec/api.ts'
 import { decodeResponse, encodeRequest } from '../../src/formats/kafka-wire/codec/frame.ts'
 import { FrameSplitter } from '../../src/io/net/node/frame-splitter.ts'
-import { parseKafkaAddress } from '../../src/model/kafka-address.ts'
+import { parseKafkaAddress } from '../../src/model/broker-addresses.ts'
 
 export type Sent<A extends KafkaApi> = Parameters<typeof encodeRequest<A>>[3]
 export type Received<A extends KafkaApi> = ReturnType<typeof decodeResponse<A>>['response']

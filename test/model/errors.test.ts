@@ -1,6 +1,11 @@
 import { describe, expect, it } from 'vitest'
-import { ERRORS, type ErrorName, errorNameForCode } from '../../src/model/error-codes.ts'
-import { toVltavaError, VltavaError } from '../../src/model/errors.ts'
+import {
+  ERRORS,
+  type ErrorName,
+  errorNameForCode,
+  toVltavaError,
+  VltavaError,
+} from '../../src/model/errors.ts'
 
 const NAMES = Object.keys(ERRORS) as ErrorName[]
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { brokerHostOf } from '../../src/model/host.ts'
+import { brokerHostOf } from '../../src/model/broker-location.ts'
 
 describe('the host of a broker', () => {
   it.each([

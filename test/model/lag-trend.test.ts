@@ -1,6 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { unsubscribedTopicMatcher } from '../../src/model/group-lag.ts'
-import { type LagSample, lagGrowthPerSecond, withSample } from '../../src/model/lag-trend.ts'
+import {
+  type LagSample,
+  lagGrowthPerSecond,
+  unsubscribedTopicMatcher,
+  withSample,
+} from '../../src/model/group-lag.ts'
 
 /** Records by the second. */
 type Curve = (second: number) => number

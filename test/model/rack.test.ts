@@ -4,8 +4,8 @@ import { snapshotRecordSchema } from '../../src/core/metadata/image-snapshot.ts'
 import { metadataRecordSchema } from '../../src/core/metadata/metadata-records.ts'
 import { registerBroker } from '../../src/formats/protocol/broker-lifecycle.ts'
 import { clusterMetadata } from '../../src/formats/protocol/cluster-metadata.ts'
+import { checkRack, rackSchema } from '../../src/model/broker-location.ts'
 import { RACK_MAX_CHARACTERS } from '../../src/model/limits.ts'
-import { checkRack, rackSchema } from '../../src/model/rack.ts'
 import { brokerImage } from '../simulation/invariants/fixtures.ts'
 
 describe('the rack of a broker', () => {

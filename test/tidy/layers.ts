@@ -33,7 +33,7 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
   ['base', []],
   ['base/async', ['base']],
   ['base/schema', ['base']],
-  ['model', ['base', 'base/schema']],
+  ['model', ['.', 'queues', 'object-storage', 'standby']],
   ['formats/compression', ['base']],
   ['formats/record', ['base', 'model']],
   ['formats/protocol', ['base', 'base/schema', 'model']],
@@ -117,7 +117,7 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
  * own files. A directory that is not listed has no subdirectories.
  */
 export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Map([
-  ['model', ['.', 'listeners', 'transactions', 'queues', 'timers', 'object-storage', 'standby']],
+  ['model', ['.', 'queues', 'object-storage', 'standby']],
   ['io/object-storage', ['store', 'node', 'log', 'backups']],
   ['io/net', ['.', 'node', 'web']],
   ['io/platform', ['node', 'web']],

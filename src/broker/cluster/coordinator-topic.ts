@@ -6,13 +6,11 @@ import type { ClusterImage, TopicImage } from '../../core/metadata/cluster-image
 import { createOffsetsTopic } from '../../formats/protocol/groups/group-admin.ts'
 import { createTimersTopic } from '../../formats/protocol/timers/timers.ts'
 import { createTransactionsTopic } from '../../formats/protocol/transactions/create-transactions-topic.ts'
-import { partitionForCoordinatorKey } from '../../model/coordinator-partition.ts'
-import type { ErrorName } from '../../model/error-codes.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { type ErrorName, VltavaError } from '../../model/errors.ts'
 import { checkGroupId, OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { LeaderEpoch, NodeId, TopicName, TopicPartition } from '../../model/ids.ts'
-import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
-import { checkTransactionalId } from '../../model/transactions/transaction.ts'
+import { partitionForCoordinatorKey, TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
+import { checkTransactionalId } from '../../model/transactions.ts'
 
 export interface CoordinatorTopic {
   readonly name: TopicName

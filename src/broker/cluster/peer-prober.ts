@@ -3,8 +3,7 @@
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { isBrokerUnfenced } from '../../core/metadata/cluster-image.ts'
 import { describeReplicas } from '../../formats/protocol/describe-replicas.ts'
-import type { ErrorName } from '../../model/error-codes.ts'
-import { toVltavaError } from '../../model/errors.ts'
+import { type ErrorName, toVltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { BrokerContext } from './broker-context.ts'
 

@@ -15,8 +15,8 @@ import type { RequestMemoryTracker } from '../../io/net/transport.ts'
 import type { OpenObjectStore } from '../../io/object-storage/store/object-store.ts'
 import type { FileSystem } from '../../io/storage/files/file-system.ts'
 import type { LogScrubSettings } from '../../io/storage/partition-log/log-scrub.ts'
+import type { AdvertisedListeners, ClientListener } from '../../model/broker-addresses.ts'
 import type { IncarnationId, NodeId } from '../../model/ids.ts'
-import type { AdvertisedListeners, ClientListener } from '../../model/listeners/advertised-listeners.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'
 
 export interface BrokerEnvironment {

@@ -9,9 +9,9 @@
 
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
-import { partitionForCoordinatorKey } from '../../model/coordinator-partition.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionIndex, partitionKey, type TopicPartition } from '../../model/ids.ts'
+import { partitionForCoordinatorKey } from '../../model/topic-name.ts'
 import {
   type CoordinatorTopic,
   coordinatorIn,

@@ -15,14 +15,9 @@ import type { AppendResult } from '../../io/storage/partition-log/partition-log.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { COORDINATOR_RECORDS_WAITING_MAX, MAX_MESSAGE_BYTES_DEFAULT } from '../../model/limits.ts'
-import type {
-  ProducerIdAndEpoch,
-  TransactionMarker,
-  TransactionVersion,
-} from '../../model/transactions/transaction.ts'
+import type { ProducerIdAndEpoch, TransactionMarker, TransactionVersion } from '../../model/transactions.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import type { EncodedRecord, ShardLoader } from './shard-loader.ts'
-import { whenOffsetCommitted } from './shard-loader.ts'
+import { type EncodedRecord, type ShardLoader, whenOffsetCommitted } from './shard-loader.ts'
 
 const APPEND_RETRY_MS = 100
 /** How long a lazy write waits for an append that it can share. */

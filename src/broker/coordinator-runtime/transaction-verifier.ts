@@ -4,15 +4,14 @@
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import { fromWireError, type WireError } from '../../formats/protocol/error-schema.ts'
 import { verifyTransactions } from '../../formats/protocol/transactions/peer-apis.ts'
-import type { ErrorName } from '../../model/error-codes.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { type ErrorName, VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import {
   checkTransactionalId,
   type TransactionalProducerIdentity,
   type TransactionVersion,
-} from '../../model/transactions/transaction.ts'
+} from '../../model/transactions.ts'
 import { type FoundCoordinator, TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import { PeerRequestBatcher, type Peers } from '../cluster/peers.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'

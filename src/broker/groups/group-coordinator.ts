@@ -33,7 +33,6 @@ import type { GroupView, OffsetView, ShareGroupView } from '../../core/groups/gr
 import type { Heartbeat, HeartbeatResult, LeaveRequest, MemberState } from '../../core/groups/membership.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import { queueDeadLettersRefusal } from '../../core/metadata/settings/topic-rules.ts'
-import type { CoordinatorPosition } from '../../model/coordinator-position.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
   type PartitionIndex,
@@ -43,13 +42,13 @@ import {
   type TopicPartition,
 } from '../../model/ids.ts'
 import { budgetBytes } from '../../model/memory-budgets.ts'
-import { generationOf } from '../../model/recovery.ts'
+import { type CoordinatorPosition, generationOf } from '../../model/recovery.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type {
   TransactionalProducerIdentity,
   TransactionMarker,
   TransactionVersion,
-} from '../../model/transactions/transaction.ts'
+} from '../../model/transactions.ts'
 import { type FoundCoordinator, GROUP_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
 import { CoordinatorFinder, CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'

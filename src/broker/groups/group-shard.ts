@@ -46,7 +46,7 @@ import type {
   TransactionalProducerIdentity,
   TransactionMarker,
   TransactionVersion,
-} from '../../model/transactions/transaction.ts'
+} from '../../model/transactions.ts'
 import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
 import { ShardWriter } from '../coordinator-runtime/shard-writer.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'

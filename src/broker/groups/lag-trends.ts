@@ -12,18 +12,16 @@ import {
   type GroupOffset,
   groupOffsets,
   isIncludedInLag,
+  LAG_SAMPLE_INTERVAL_MS,
+  type LagSample,
   type LagTrend,
+  lagGrowthPerSecond,
   largestLag,
   sumOfLags,
   unsubscribedTopicMatcher,
+  withSample,
 } from '../../model/group-lag.ts'
 import { type PartitionKey, partitionKey, type TopicId, type TopicName } from '../../model/ids.ts'
-import {
-  LAG_SAMPLE_INTERVAL_MS,
-  type LagSample,
-  lagGrowthPerSecond,
-  withSample,
-} from '../../model/lag-trend.ts'
 import {
   LAG_METRIC_PARTITIONS_MAX,
   LAG_SCAN_PARTITIONS_MAX,

@@ -18,11 +18,11 @@ import {
   writeShareState,
 } from '../../formats/protocol/queues/share-peer-apis.ts'
 import type { Connection } from '../../io/net/connection.ts'
-import { mayBeUndone } from '../../model/coordinator-position.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { retryTopicName } from '../../model/queues/dead-letter-format.ts'
 import { cancelWithoutQueueError } from '../../model/queues/jobs.ts'
 import { unfinishedCount } from '../../model/queues/share-state.ts'
+import { mayBeUndone } from '../../model/recovery.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import {
   type AuthorizingRouter,

@@ -11,7 +11,7 @@ import type { findJobs } from '../../formats/protocol/queues/queue-jobs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
 import { CANCELLED_JOB_TIMER_MS } from '../../model/queues/jobs.ts'
-import { PUBLISHED_TIMER_HEADERS } from '../../model/timers/timer-headers.ts'
+import { PUBLISHED_TIMER_HEADERS } from '../../model/timers.ts'
 import {
   INDEX_WAIT_MAX_MS,
   indexRequiredError,

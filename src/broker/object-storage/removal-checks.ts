@@ -14,13 +14,13 @@ import { storageError } from '../../io/storage/files/file-system.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
-import { untrustedRanges } from '../../model/object-storage/log-damage.ts'
 import {
   intersection,
   type OffsetRange,
   subtract,
   unionOf,
 } from '../../model/object-storage/offset-ranges.ts'
+import { untrustedRanges } from '../../model/object-storage/remote-log.ts'
 import type { AuthorizingRouter } from '../../security/acl/native-policy.ts'
 import { PolledCalls } from '../feature/polled-calls.ts'
 import type { StoreContext } from './common/store-context.ts'

@@ -17,15 +17,15 @@ import { damageText, isDamage, RangeCheck } from '../../io/object-storage/log/ra
 import { type ObjectStore, withReadsThrough } from '../../io/object-storage/store/object-store.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey, type TopicPartition } from '../../model/ids.ts'
+import type { BackupState } from '../../model/object-storage/backup-state.ts'
 import {
   AFFECTED_PARTITIONS_MAX,
   type BackupFindings,
   mergeFindings,
-} from '../../model/object-storage/backup-damage.ts'
-import type { BackupState } from '../../model/object-storage/backup-state.ts'
-import { DAMAGE_PROBLEM_MAX_CHARACTERS } from '../../model/object-storage/log-damage.ts'
+} from '../../model/object-storage/backup-state.ts'
 import { overlaps, subtract } from '../../model/object-storage/offset-ranges.ts'
 import type { RemoteRange } from '../../model/object-storage/remote-log.ts'
+import { DAMAGE_PROBLEM_MAX_CHARACTERS } from '../../model/object-storage/remote-log.ts'
 import type { DamageReport, StoreCheckPass } from '../../model/object-storage/store-check.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import { type AuthorizingRouter, perRequest } from '../../security/acl/native-policy.ts'

@@ -3,12 +3,10 @@
 
 import { operand, shellQuote } from '../../base/printable.ts'
 import { type ClusterImage, isBrokerActive, type PartitionImage } from '../../core/metadata/cluster-image.ts'
-import { deleteRecordsCommand } from '../../model/delete-records-command.ts'
-import { describeAffected } from '../../model/object-storage/backup-damage.ts'
-import type { BackupState } from '../../model/object-storage/backup-state.ts'
+import { type BackupState, describeAffected } from '../../model/object-storage/backup-state.ts'
 import { describeRanges, subtract } from '../../model/object-storage/offset-ranges.ts'
 import type { RemoteLog } from '../../model/object-storage/remote-log.ts'
-import type { NodeFinding } from '../../model/problems.ts'
+import { deleteRecordsCommand, type NodeFinding } from '../../model/problems.ts'
 import type { StoreProbe } from './common/store-probe.ts'
 import type { ObjectCollector } from './tiering/object-collector.ts'
 

@@ -25,8 +25,7 @@ import { clipLeadingEmptyBatch } from '../../formats/record/empty-batch.ts'
 import type { LeaderCompaction } from '../../io/storage/partition-log/log-compaction.ts'
 import type { LocalStart } from '../../io/storage/partition-log/log-truncation.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
-import { errorNameForCode } from '../../model/error-codes.ts'
-import { toVltavaError } from '../../model/errors.ts'
+import { errorNameForCode, toVltavaError } from '../../model/errors.ts'
 import type {
   LeaderEpoch,
   NodeId,

@@ -8,13 +8,13 @@ import type { ArrivalMark } from '../../core/log/retention.ts'
 import { discardableBelowEpoch } from '../../core/metadata/accepted-loss.ts'
 import type { IsrProposal, IsrResponse } from '../../core/replication/isr.ts'
 import type { DivergingEpoch, FetchPosition, ReadError } from '../../core/replication/log-position.ts'
-import type {
-  FollowerFetch,
-  FollowerFetchResult,
-  FollowerFlush,
-  LeaderUpdate,
+import {
+  type FollowerFetch,
+  type FollowerFetchResult,
+  type FollowerFlush,
+  type LeaderUpdate,
+  PartitionLeader,
 } from '../../core/replication/partition-leader.ts'
-import { PartitionLeader } from '../../core/replication/partition-leader.ts'
 import { stampLogAppendTime } from '../../formats/record/batch-format.ts'
 import { type ValidBatchListener, validateBatches } from '../../formats/record/batch-validation.ts'
 import type { KeyPartition, TimestampBounds } from '../../formats/record/record-rules.ts'
@@ -22,7 +22,7 @@ import { buildMarker } from '../../formats/record/transaction-marker.ts'
 import type { LeaderAppendResult, PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
-import type { TransactionMarker, TransactionVersion } from '../../model/transactions/transaction.ts'
+import type { TransactionMarker, TransactionVersion } from '../../model/transactions.ts'
 import type { RemoteReads } from '../object-storage/reads/remote-reads.ts'
 import { type PendingAck, PendingAcks, PendingDeletions } from './delayed-requests.ts'
 import {

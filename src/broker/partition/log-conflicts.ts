@@ -15,7 +15,7 @@ import {
   type PartitionKey,
   partitionOfKey,
 } from '../../model/ids.ts'
-import type { LogConflict } from '../../model/log-conflict.ts'
+import type { LogConflict } from '../../model/unclean-election.ts'
 import type { BrokerContext } from '../cluster/broker-context.ts'
 
 /** A follower's refusal to discard its committed records from `offset` to `highWatermark`. */

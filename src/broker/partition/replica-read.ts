@@ -22,7 +22,7 @@ import type { PartitionLog } from '../../io/storage/partition-log/partition-log.
 import { offsetAfter } from '../../io/storage/segment/tail-cache.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
-import type { IsolationLevel } from '../../model/transactions/transaction.ts'
+import type { IsolationLevel } from '../../model/transactions.ts'
 import type { RemoteBatches, RemoteReads } from '../object-storage/reads/remote-reads.ts'
 import type { ParkedFetches } from './delayed-requests.ts'
 import type { PartitionTargetState, RoleContext, RoleHost } from './role-context.ts'

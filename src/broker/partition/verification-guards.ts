@@ -8,7 +8,7 @@ import type {
   TransactionalProducerIdentity,
   TransactionMarker,
   TransactionVersion,
-} from '../../model/transactions/transaction.ts'
+} from '../../model/transactions.ts'
 
 export interface TransactionVerification {
   /** Resolves once the coordinator has stored the partition as part of the producer's open transaction. */

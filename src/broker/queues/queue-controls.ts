@@ -13,7 +13,7 @@ import { HeldPermits, type PermitDemand } from '../../core/queues/held-permits.t
 import type { SharePartition } from '../../core/queues/share-partition.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { hasLimits, type PermitGrant, type PermitReport } from '../../model/queues/permits.ts'
-import { QUEUE_PAUSED_CONFIG } from '../../model/queues/queue-config.ts'
+import { QUEUE_PAUSED_CONFIG } from '../../model/queues/queue-policy.ts'
 import type { ShareHold } from '../../model/queues/share-state.ts'
 import type { HostContext } from './share-context.ts'
 import type { ShareStateWriter } from './share-state-writer.ts'

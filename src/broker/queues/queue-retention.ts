@@ -7,7 +7,7 @@ import { type QueueProgress, slowerQueue } from '../../core/queues/queue-progres
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
-import { WAIT_FOR_QUEUES } from '../../model/queues/queue-retention.ts'
+import { WAIT_FOR_QUEUES } from '../../model/queues/queue-policy.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { QueueRetentionLimit } from '../upkeep/retention-check.ts'

@@ -36,12 +36,11 @@ import { type RecordError, refusedRecordsOf } from '../../formats/record/record-
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import type { KeyIndexes } from '../../io/storage/keys/key-indexes.ts'
 import type { LeaderAppendResult } from '../../io/storage/partition-log/partition-log.ts'
-import type { ErrorName } from '../../model/error-codes.ts'
-import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { type ErrorName, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
 import { RECORD_ERRORS_MAX } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
-import type { TransactionVersion } from '../../model/transactions/transaction.ts'
+import type { TransactionVersion } from '../../model/transactions.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import {
   authorizeEntriesByTopic,

@@ -3,7 +3,7 @@ import { Cron } from 'croner'
 import type { NextTime } from '../../core/timers/schedules.ts'
 import { invalidPattern, quoted } from '../../core/timers/timer-headers.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { DEFAULT_TIME_ZONE } from '../../model/timers/schedule.ts'
+import { DEFAULT_TIME_ZONE } from '../../model/timers.ts'
 
 /**
  * croner's public `nextRun(after)` calls `_nextTarget(after, new Date())`. The second argument is ignored, but reading the real clock fails

@@ -16,8 +16,8 @@ import {
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import { TIMER_PUBLISHERS_MAX } from '../../model/limits.ts'
-import { TIMER_TRANSACTIONAL_ID_PREFIX } from '../../model/timers/timer-headers.ts'
-import type { TransactionalProducerIdentity } from '../../model/transactions/transaction.ts'
+import { TIMER_TRANSACTIONAL_ID_PREFIX } from '../../model/timers.ts'
+import type { TransactionalProducerIdentity } from '../../model/transactions.ts'
 import { TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { TimerContext } from './timer-context.ts'
 

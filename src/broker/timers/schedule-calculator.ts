@@ -21,7 +21,7 @@ import { decodeSchedule } from '../../core/timers/stored-timer.ts'
 import type { TimerIndex } from '../../core/timers/timer-index.ts'
 import type { ScheduleUpsert } from '../../core/timers/timer-intake.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { SCHEDULES_PER_ROUND_MAX, type TimerSchedule } from '../../model/timers/schedule.ts'
+import { SCHEDULES_PER_ROUND_MAX, type TimerSchedule } from '../../model/timers.ts'
 import { cronTimes } from './cron-times.ts'
 
 const SLICE_MS = 5

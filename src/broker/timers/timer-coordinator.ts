@@ -16,7 +16,7 @@ import type { LeaderAppendResult } from '../../io/storage/partition-log/partitio
 import { VltavaError } from '../../model/errors.ts'
 import { budgetBytes, type MemoryUse } from '../../model/memory-budgets.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
-import type { TransactionMarker } from '../../model/transactions/transaction.ts'
+import type { TransactionMarker } from '../../model/transactions.ts'
 import { TIMER_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import { CoordinatorFinder, CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import type { FeatureContext } from '../feature/broker-feature.ts'

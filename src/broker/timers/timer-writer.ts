@@ -29,7 +29,7 @@ import {
   TIMER_TARGETS_PER_PARTITION_MAX,
   TIMER_UNCOMMITTED_MAX,
 } from '../../model/limits.ts'
-import { SCHEDULES_PER_BATCH_MAX } from '../../model/timers/schedule.ts'
+import { SCHEDULES_PER_BATCH_MAX } from '../../model/timers.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'

@@ -12,7 +12,7 @@ import type { LeaderAppendResult } from '../../io/storage/partition-log/partitio
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { NodeId, TopicPartition } from '../../model/ids.ts'
-import type { TransactionMarker, TransactionVersion } from '../../model/transactions/transaction.ts'
+import type { TransactionMarker, TransactionVersion } from '../../model/transactions.ts'
 import { findCoordinatorTopic, TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import { whenOffsetCommitted } from '../coordinator-runtime/shard-loader.ts'

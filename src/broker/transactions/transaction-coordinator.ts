@@ -26,7 +26,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, PartitionIndex, PartitionKey, TopicPartition } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
-import type { ProducerIdAndEpoch } from '../../model/transactions/transaction.ts'
+import type { ProducerIdAndEpoch } from '../../model/transactions.ts'
 import {
   type FoundCoordinator,
   findCoordinatorTopic,

@@ -17,7 +17,7 @@ import {
 } from '../../model/acls.ts'
 import { ACLS_MAX, QUOTAS_MAX } from '../../model/limits.ts'
 import { PrincipalIndex } from '../../model/principal-matching.ts'
-import { QUEUE_PAUSED_CONFIG, QUEUE_PINNED_CONFIG } from '../../model/queues/queue-config.ts'
+import { QUEUE_PAUSED_CONFIG, QUEUE_PINNED_CONFIG } from '../../model/queues/queue-policy.ts'
 import { type Quota, type QuotaEntity, type QuotaValues, quotaKey } from '../../model/quotas.ts'
 import { THROTTLE_SETTINGS } from '../../model/reassignment-throttle.ts'
 import { hasWorkerTopicPrefix } from '../../model/topic-name.ts'

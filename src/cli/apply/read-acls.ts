@@ -7,7 +7,6 @@ import {
   toPrincipal,
   workerTopicGrants,
 } from '../../client/common/acl-shorthands.ts'
-import { withCanonicalHost } from '../../model/acl-filter.ts'
 import {
   ACL_OPERATIONS,
   ACL_PATTERNS,
@@ -19,6 +18,7 @@ import {
   aclKey,
   aclValidationError,
   CLUSTER_RESOURCE_NAME,
+  withCanonicalHost,
 } from '../../model/acls.ts'
 import { ACLS_MAX } from '../../model/limits.ts'
 import { formatCount } from '../terminal/output.ts'

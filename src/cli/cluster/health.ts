@@ -9,7 +9,7 @@ import type {
   ClusterNotice,
   ClusterProblem,
 } from '../../client/admin/health/health-report.ts'
-import { recoveryLossText } from '../../model/standby/standby-text.ts'
+import { recoveryLossText } from '../../model/standby/standby-status.ts'
 import {
   bootstrapOption,
   type CommonOptions,

@@ -13,8 +13,7 @@ import {
   describeUserScramCredentialsApi,
 } from '../../formats/kafka-wire/apis/users.ts'
 import { ACL_OPERATIONS, ACL_PATTERNS, ACL_PERMISSIONS, ACL_RESOURCES, type Acl } from '../../model/acls.ts'
-import { ERRORS } from '../../model/error-codes.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { ERRORS, VltavaError } from '../../model/errors.ts'
 import { KAFKA_ACLS_AT_ONCE_MAX } from '../../model/limits.ts'
 import { chunksOf, type KafkaCluster } from './kafka-cluster.ts'
 

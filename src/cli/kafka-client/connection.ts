@@ -8,8 +8,8 @@ import { decodeResponse, encodeRequest } from '../../formats/kafka-wire/codec/fr
 import type { Decoded, Encodable } from '../../formats/kafka-wire/codec/types.ts'
 import { FrameSplitter } from '../../io/net/node/frame-splitter.ts'
 import { type DialError, isUntrustedCertificate } from '../../io/net/node/tls-problems.ts'
+import { formatKafkaAddress, type KafkaAddress } from '../../model/broker-addresses.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { formatKafkaAddress, type KafkaAddress } from '../../model/kafka-address.ts'
 import { MIGRATE_RESPONSE_ELEMENTS_MAX, MIGRATE_RESPONSE_MAX_BYTES } from '../../model/limits.ts'
 import type { Endpoint } from './endpoint.ts'
 

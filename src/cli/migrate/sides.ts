@@ -3,8 +3,8 @@
 import type { Command } from 'commander'
 import { describeClusterApi } from '../../formats/kafka-wire/apis/metadata.ts'
 import { parseServerUrl } from '../../io/net/server-address.ts'
+import { formatKafkaAddress } from '../../model/broker-addresses.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { formatKafkaAddress } from '../../model/kafka-address.ts'
 import {
   type Endpoint,
   type EndpointNames,

@@ -5,8 +5,7 @@ import type { OnSettled, ProducerRecord, Receipt } from '../../client/common/rec
 import { Producer } from '../../client/producer/producer.ts'
 import type { Delayed } from '../../client/producer/timer-record.ts'
 import { TokenPositions } from '../../client/reads/token-positions.ts'
-import type { ErrorName } from '../../model/error-codes.ts'
-import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { type ErrorName, toVltavaError, VltavaError } from '../../model/errors.ts'
 import {
   formatByteSize,
   formatCount,

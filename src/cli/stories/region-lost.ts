@@ -5,7 +5,7 @@
 import { text } from '../../client/typed/codecs/schema-codecs.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { recoveryLossText } from '../../model/standby/standby-text.ts'
+import { recoveryLossText } from '../../model/standby/standby-status.ts'
 import { formatCount, plural } from '../terminal/output.ts'
 import { BROKERS, CONTROLLER, formatKeyRanges, STANDBY } from './labels.ts'
 import type { DemoAssertion, DemoScenario, DemoScenarioCluster, TopicInspector } from './stage.ts'

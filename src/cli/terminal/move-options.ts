@@ -8,9 +8,9 @@ import {
   CONCURRENT_MOVES_DEFAULT,
   CONCURRENT_MOVES_MAX,
   type OngoingReassignment,
-  partitionName,
 } from '../../client/admin/reassign-calls.ts'
 import { isNoLimit } from '../../client/common/config-text.ts'
+import { partitionName } from '../../model/ids.ts'
 import { THROTTLE_RANGE, THROTTLE_SETTINGS } from '../../model/reassignment-throttle.ts'
 import { formatByteSize } from './output.ts'
 import { printToStderr, type Terminal } from './terminal.ts'

@@ -5,7 +5,7 @@ import { parseDurationMs, type QuantityUnit, readQuantity, unroundedDurationMs }
 import { withPlainNumbers } from '../../client/common/config-text.ts'
 import type { ReadFrom } from '../../client/reads/replica-choice.ts'
 import { COMPRESSION_TYPES, type CompressionType } from '../../formats/record/batch-format.ts'
-import { timerIdValidationError } from '../../model/timers/timer-headers.ts'
+import { timerIdValidationError } from '../../model/timers.ts'
 import { UsageError } from './terminal.ts'
 
 const ESCAPES: Readonly<Record<string, number>> = { n: 10, t: 9, r: 13, '0': 0, '\\': 92 }

@@ -1,5 +1,4 @@
 import { createAcls, deleteAcls, describeAcls } from '../../formats/protocol/security/access-admin.ts'
-import type { AclQuery } from '../../model/acl-filter.ts'
 import {
   ACL_OPERATIONS,
   ACL_PATTERNS,
@@ -7,6 +6,7 @@ import {
   ACL_RESOURCES,
   ACL_WILDCARD,
   type Acl,
+  type AclQuery,
   aclValidationError,
   CLUSTER_RESOURCE_NAME,
 } from '../../model/acls.ts'

@@ -1,6 +1,7 @@
 import { cordonBroker, unregisterBroker } from '../../formats/protocol/broker-removal.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
+import { partitionName } from '../../model/ids.ts'
 import { type Call, CONTROLLER, fetchMetadata, type RetryPolicy, toBroker } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
@@ -26,7 +27,6 @@ import {
   CONCURRENT_MOVES_MAX,
   listMoves,
   movesOff,
-  partitionName,
   type ReassignmentStarted,
   startMoves,
   THROTTLE_OPTION,

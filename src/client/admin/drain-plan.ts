@@ -1,13 +1,15 @@
 // Plans a drain: the reassignments that move all replicas off one broker, so that it can be decommissioned. No I/O.
+
 import { DiskRoom } from '../../model/disk-space.ts'
 import { type Choice, choose, evenOut, type Shares, Tally } from '../../model/even-shares.ts'
 import type { NodeId } from '../../model/ids.ts'
+import { partitionName } from '../../model/ids.ts'
 import { electionCommand, isAliveAmong, offlineCause, offlineRemedy } from '../../model/offline-cause.ts'
 import { crowding, replicaLimit, topologyOf } from '../../model/replica-spread.ts'
 import { hasWorkerTopicPrefix, isCoordinatorTopic } from '../../model/topic-name.ts'
 import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
 import type { TopicPartition } from '../common/records.ts'
-import { type OngoingReassignment, partitionName, type WantedReplicas } from './reassign-calls.ts'
+import type { OngoingReassignment, WantedReplicas } from './reassign-calls.ts'
 
 type DrainPartition = Pick<PartitionView, 'partition' | 'replicas'> &
   Partial<Pick<PartitionView, 'observers' | 'leader' | 'isr' | 'elr' | 'cutOff'>>

@@ -7,7 +7,7 @@
 // finds the change at whichever broker it reaches.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { clusterMetadata } from '../../formats/protocol/cluster-metadata.ts'
-import { ERRORS } from '../../model/error-codes.ts'
+import { ERRORS } from '../../model/errors.ts'
 import type { MetadataOffset, NodeId } from '../../model/ids.ts'
 import { type Call, fetchMetadata, toBroker } from '../cluster/call.ts'
 import type { BrokerView, MetadataResponse } from '../cluster/cluster-view.ts'

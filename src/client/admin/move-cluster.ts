@@ -4,8 +4,7 @@
 // may end by itself, so the loop waits for a while before it gives up.
 import { transferController } from '../../formats/protocol/quorum-admin.ts'
 import { moveCluster } from '../../formats/protocol/standby.ts'
-import type { ErrorName } from '../../model/error-codes.ts'
-import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { type ErrorName, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { VOTERS_MAX } from '../../model/limits.ts'
 import type { MoveProgress } from '../../model/standby/move-progress.ts'

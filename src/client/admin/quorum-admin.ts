@@ -5,10 +5,9 @@ import {
   removeVoter,
   transferController,
 } from '../../formats/protocol/quorum-admin.ts'
-import type { ErrorName } from '../../model/error-codes.ts'
-import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { type ErrorName, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { DirectoryId, MetadataOffset, NodeId } from '../../model/ids.ts'
-import type { NonVoterState } from '../../model/non-voter-states.ts'
+import type { NonVoterState } from '../../model/quorum-texts.ts'
 import { CONTROLLER } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { requireNonNegativeInteger, requireObject, showValue } from '../common/options.ts'

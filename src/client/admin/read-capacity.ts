@@ -1,14 +1,16 @@
 // Reads the sizes of the partitions and how much each broker can take, for the plans of drains and balances.
+
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { surveyBroker, surveyLogs } from '../../formats/protocol/surveys/surveys.ts'
 import { type DiskReport, DiskRoom } from '../../model/disk-space.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
+import { partitionName } from '../../model/ids.ts'
 import type { Call } from '../cluster/call.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
 import { queryBroker } from './admin-call.ts'
 import type { BrokerStats } from './cluster-summary-admin.ts'
-import { type OngoingReassignment, partitionName } from './reassign-calls.ts'
+import type { OngoingReassignment } from './reassign-calls.ts'
 
 type LogRow = ResponseOf<typeof surveyLogs>['logs'][number]
 

@@ -56,10 +56,6 @@ export interface OngoingReassignment extends TopicPartition {
   readonly obstacle?: string | undefined
 }
 
-export function partitionName({ topic, partition }: TopicPartition): string {
-  return `${topic}/${partition}`
-}
-
 export async function listMoves(call: Call): Promise<readonly OngoingReassignment[]> {
   return (await call.send(listPartitionReassignments, {}, CONTROLLER)).partitions
 }

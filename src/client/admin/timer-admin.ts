@@ -5,7 +5,7 @@ import { countTimers, listTimers } from '../../formats/protocol/timers/timers.ts
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import { TIMER_PAGE_MAX } from '../../model/limits.ts'
-import type { TimerSchedule } from '../../model/timers/schedule.ts'
+import type { TimerSchedule } from '../../model/timers.ts'
 import { checkTopicName, TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { type Call, toLeader } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'

@@ -11,10 +11,7 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset } from '../../model/ids.ts'
 import { TRANSACTIONAL_ID_MAX_CHARACTERS, TRANSACTIONS_PER_RESPONSE_MAX } from '../../model/limits.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
-import {
-  type TransactionState,
-  transactionalIdValidationError,
-} from '../../model/transactions/transaction.ts'
+import { type TransactionState, transactionalIdValidationError } from '../../model/transactions.ts'
 import { type Attempt, type Call, fetchMetadata, toLeader } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { COORDINATOR_TIMEOUT_MS, Coordinator } from '../cluster/coordinator.ts'

@@ -1,8 +1,7 @@
 // What the client's retry loops share: which errors are retried, whether they need fresh metadata, and how long to back off.
 import type { Random } from '../../base/random.ts'
 import { backoffMs } from '../../io/net/backoff.ts'
-import type { ErrorName } from '../../model/error-codes.ts'
-import type { VltavaError } from '../../model/errors.ts'
+import type { ErrorName, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'
 import type { ResolvedClientSettings } from '../common/client-options.ts'
 

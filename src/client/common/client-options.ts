@@ -2,9 +2,9 @@ import { type Log, silentLog } from '../../base/log.ts'
 import { isLogger, type Logger, toLog } from '../../base/logger-adapter.ts'
 import { CLIENT_ID_DEFAULT } from '../../formats/protocol/hello.ts'
 import type { TlsCredentials } from '../../io/net/tls.ts'
+import { RACK_PATTERN } from '../../model/broker-location.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { GROUP_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
-import { RACK_PATTERN } from '../../model/rack.ts'
 import { AUTH_OPTION } from './auth.ts'
 import {
   customOption,

@@ -1,7 +1,7 @@
 // The consumer options that `vltava/client/reader` has too. They have their own file so that its browser bundle omits the other options.
 import type { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
-import { ISOLATION_LEVELS } from '../../model/transactions/transaction.ts'
+import { ISOLATION_LEVELS } from '../../model/transactions.ts'
 import { isStartPositions, START_POSITION_HINT, type StartPositions } from '../cluster/start-position.ts'
 import { SIGNAL_OPTION } from '../common/abort.ts'
 import {

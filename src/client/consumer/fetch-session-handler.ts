@@ -14,7 +14,7 @@ import {
 import type { Connection } from '../../io/net/connection.ts'
 import { LARGE_TRANSFER_BYTES, MIN_PROGRESS_BYTES } from '../../io/net/transfer-monitor.ts'
 import { type NodeId, type PartitionKey, partitionKey, type TopicId } from '../../model/ids.ts'
-import type { IsolationLevel } from '../../model/transactions/transaction.ts'
+import type { IsolationLevel } from '../../model/transactions.ts'
 import { PollBackoff } from './fetch-rules.ts'
 import type { PartitionRequest, PartitionState } from './subscription-state.ts'
 

@@ -6,8 +6,11 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { isProgressGroup } from '../../model/group-names.ts'
 import type { Offset } from '../../model/ids.ts'
 import { DEAD_LETTER_LIST_MAX_BYTES } from '../../model/limits.ts'
-import { deadLetterTopicName, hasDeadLetterPrefix } from '../../model/queues/dead-letter-format.ts'
-import { topicProgressGroup } from '../../model/queues/progress-groups.ts'
+import {
+  deadLetterTopicName,
+  hasDeadLetterPrefix,
+  topicProgressGroup,
+} from '../../model/queues/dead-letter-format.ts'
 import type { CountsByTopic, PendingLettersQuery } from '../admin/queues/queue-description.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { type AbortOptions, CallAbort, SIGNAL_OPTION } from '../common/abort.ts'

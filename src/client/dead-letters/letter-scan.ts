@@ -12,8 +12,12 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import { hasKeyIndex, isErasure } from '../../model/keys.ts'
 import { DEAD_LETTER_SOURCES_MAX } from '../../model/limits.ts'
-import { type DeadLetterInfo, parseDeadLetter } from '../../model/queues/dead-letter-format.ts'
-import { sourceProgressGroup, topicProgressGroup } from '../../model/queues/progress-groups.ts'
+import {
+  type DeadLetterInfo,
+  parseDeadLetter,
+  sourceProgressGroup,
+  topicProgressGroup,
+} from '../../model/queues/dead-letter-format.ts'
 import type { Admin } from '../admin/admin.ts'
 import { Call, fetchTopic } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'

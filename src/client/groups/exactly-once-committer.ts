@@ -8,8 +8,7 @@
 //   record by record.
 // - Any other refusal: smaller transactions commit what they can, and then the worker stops.
 import type { Timer } from '../../base/clock.ts'
-import type { ErrorName } from '../../model/error-codes.ts'
-import { type EpochPosition, toVltavaError, VltavaError } from '../../model/errors.ts'
+import { type EpochPosition, type ErrorName, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { nextRetryState, type RetryState } from '../cluster/retry.ts'

@@ -16,8 +16,7 @@ import {
   searchErased,
 } from '../../formats/protocol/keys/erasure-queries.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
-import type { ErrorName } from '../../model/error-codes.ts'
-import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { type ErrorName, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
 import { DEAD_LETTER_SOURCES_MAX } from '../../model/limits.ts'

@@ -5,7 +5,7 @@
 // even its fastest responses take long, and its usual ones not much longer.
 import { ResponseTimes } from '../../base/response-times.ts'
 import type { Connection } from '../../io/net/connection.ts'
-import type { ErrorName } from '../../model/error-codes.ts'
+import type { ErrorName } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, TopicId } from '../../model/ids.ts'
 import {
   BATCHES_IN_FLIGHT_MAX,

@@ -9,11 +9,7 @@ import { isDate, isUint8Array } from '../../base/type-checks.ts'
 import { DURATION_FORMS, type Duration } from '../../base/units.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { TIMER_DELAY_MAX_MS } from '../../model/limits.ts'
-import {
-  PUBLISHED_TIMER_HEADERS,
-  TIMER_HEADERS,
-  timerIdValidationError,
-} from '../../model/timers/timer-headers.ts'
+import { PUBLISHED_TIMER_HEADERS, TIMER_HEADERS, timerIdValidationError } from '../../model/timers.ts'
 import { checkTopicName, TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { AbortOptions } from '../common/abort.ts'
 import type {

@@ -5,7 +5,7 @@ import { type RecordInput, recordSizeBytes } from '../../formats/record/batch-bu
 import { type CompressionType, HEADER_BYTES } from '../../formats/record/batch-format.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, TOPICS_PER_TRANSACTION_MAX } from '../../model/limits.ts'
-import { PUBLISHED_TIMER_HEADERS, TIMER_HEADERS } from '../../model/timers/timer-headers.ts'
+import { PUBLISHED_TIMER_HEADERS, TIMER_HEADERS } from '../../model/timers.ts'
 import { checkTopicName, TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { Call, fetchTopic } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'

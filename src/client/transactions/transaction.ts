@@ -2,7 +2,7 @@
 import type { Duration } from '../../base/units.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { TRANSACTIONAL_ID_MAX_CHARACTERS } from '../../model/limits.ts'
-import { transactionalIdValidationError } from '../../model/transactions/transaction.ts'
+import { transactionalIdValidationError } from '../../model/transactions.ts'
 import { SIGNAL_OPTION } from '../common/abort.ts'
 import {
   customOption,

@@ -7,13 +7,9 @@ import {
   initTransactions,
   SLOW_END_MS,
 } from '../../formats/protocol/transactions/transactions.ts'
-import type { ErrorName } from '../../model/error-codes.ts'
-import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { type ErrorName, toVltavaError, VltavaError } from '../../model/errors.ts'
 import { AUTOMATIC_TRANSACTIONAL_ID_EXPIRATION_MS } from '../../model/limits.ts'
-import type {
-  ProducerIdAndEpoch,
-  TransactionalProducerIdentity,
-} from '../../model/transactions/transaction.ts'
+import type { ProducerIdAndEpoch, TransactionalProducerIdentity } from '../../model/transactions.ts'
 import { type Attempt, Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { Coordinator } from '../cluster/coordinator.ts'

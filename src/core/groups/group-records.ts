@@ -12,8 +12,7 @@ import type {
   TopicName,
   TopicPartition,
 } from '../../model/ids.ts'
-import type { QueueProtocol } from '../../model/queues/queue-config.ts'
-import type { QueueOptions, QueueStart } from '../../model/queues/queue-policy.ts'
+import type { QueueOptions, QueueProtocol, QueueStart } from '../../model/queues/queue-policy.ts'
 import type { ShareState } from '../../model/queues/share-state.ts'
 
 /** Any record of the topic: of a consumer group, of a queue, or of a group's progress in the topic of its replayed dead letters. */

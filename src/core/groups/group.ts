@@ -4,8 +4,7 @@
 //
 // Operations do no I/O: they add the records to store to their context, `ctx`. A group's retry topic is the topic through which replayed
 // dead letters reach only that group.
-import type { ErrorName } from '../../model/error-codes.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { type ErrorName, VltavaError } from '../../model/errors.ts'
 import { type GroupKind, isProgressGroup } from '../../model/group-names.ts'
 import type { LeaderEpoch, Offset, PartitionKey, TopicName, TopicPartition } from '../../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX } from '../../model/limits.ts'

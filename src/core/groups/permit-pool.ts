@@ -10,14 +10,8 @@
 // also counts against the size of the bucket. So the burst is bounded however late a leader uses its permits.
 import type { PartitionKey } from '../../model/ids.ts'
 import { SHARE_PRIORITY_RATIO } from '../../model/limits.ts'
-import {
-  burstOf,
-  type PermitGrant,
-  type PermitReport,
-  permitExpiryMs,
-  type QueueLimits,
-} from '../../model/queues/permits.ts'
-import type { QueueRateLimit } from '../../model/queues/queue-policy.ts'
+import { burstOf, type PermitGrant, type PermitReport, permitExpiryMs } from '../../model/queues/permits.ts'
+import type { QueueLimits, QueueRateLimit } from '../../model/queues/queue-policy.ts'
 import type { StoredPermits, StoredSharePartition } from './group-records.ts'
 
 /**

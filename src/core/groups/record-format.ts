@@ -32,7 +32,7 @@ import { ASSIGNORS } from '../../model/group-names.ts'
 import { partitionKey } from '../../model/ids.ts'
 import type { QueueStart } from '../../model/queues/queue-policy.ts'
 import type { ShareState } from '../../model/queues/share-state.ts'
-import type { IsolationLevel } from '../../model/transactions/transaction.ts'
+import type { IsolationLevel } from '../../model/transactions.ts'
 import { toPartitionSet } from './context.ts'
 import {
   type ClassicGeneration,

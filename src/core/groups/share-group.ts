@@ -11,13 +11,14 @@ import { VltavaError } from '../../model/errors.ts'
 import { partitionKey, type TopicId, type TopicName, type TopicPartition } from '../../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
 import { isRetryTopicOf, retryTopicName } from '../../model/queues/dead-letter-format.ts'
-import { type QueueConfig, resolveQueuePolicy } from '../../model/queues/queue-config.ts'
-import type {
-  QueueOptions,
-  QueuePolicy,
-  QueuePolicyConflict,
-  QueueStart,
-  ResettableOption,
+import {
+  type QueueConfig,
+  type QueueOptions,
+  type QueuePolicy,
+  type QueuePolicyConflict,
+  type QueueStart,
+  type ResettableOption,
+  resolveQueuePolicy,
 } from '../../model/queues/queue-policy.ts'
 import { type ShareState, shareStateEpoch } from '../../model/queues/share-state.ts'
 import { checkTopicName, topicNameValidationError } from '../../model/topic-name.ts'

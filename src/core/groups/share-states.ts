@@ -19,12 +19,8 @@ import {
   type TopicPartition,
 } from '../../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX, SHARE_SNAPSHOT_MAX_BYTES } from '../../model/limits.ts'
-import {
-  hasLimits,
-  type PermitGrant,
-  type PermitReport,
-  type QueueLimits,
-} from '../../model/queues/permits.ts'
+import { hasLimits, type PermitGrant, type PermitReport } from '../../model/queues/permits.ts'
+import type { QueueLimits } from '../../model/queues/queue-policy.ts'
 import { type ShareState, type ShareStateChange, shareStateAt } from '../../model/queues/share-state.ts'
 import type { CoordinatorContext } from './context.ts'
 import { HEAP_BYTES_PER_SHARE_PARTITION, requireMemory } from './group-limits.ts'

@@ -5,24 +5,22 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicName, TopicPartition } from '../../model/ids.ts'
 import { SHARE_POLICY_CONFLICTS_MAX, TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
-import type { QueueLimits } from '../../model/queues/permits.ts'
 import {
+  burstSuffix,
   configuredQueueStart,
   deadLetterTopicOf,
   NO_QUEUE_OPTIONS,
   overrideLimits,
   type QueueConfig,
+  type QueueLimits,
+  type QueueOptions,
+  type QueuePolicy,
+  type QueuePolicyConflict,
   type QueueProtocol,
+  type QueueStart,
+  type ResettableOption,
   resolveQueuePolicy,
-} from '../../model/queues/queue-config.ts'
-import type {
-  QueueOptions,
-  QueuePolicy,
-  QueuePolicyConflict,
-  QueueStart,
-  ResettableOption,
 } from '../../model/queues/queue-policy.ts'
-import { burstSuffix } from '../../model/queues/rate-limit.ts'
 import type { CoordinatorContext } from './context.ts'
 import { checkSubscription, HEAP_BYTES_PER_SHARE_TOPIC, requireMemory } from './group-limits.ts'
 import type { ShareTopic } from './group-records.ts'

@@ -20,7 +20,7 @@ import {
   PRODUCER_IDS_PER_BLOCK,
   PRODUCERS_PER_PARTITION_MAX,
 } from '../../model/limits.ts'
-import type { TransactionMarker, TransactionVersion } from '../../model/transactions/transaction.ts'
+import type { TransactionMarker, TransactionVersion } from '../../model/transactions.ts'
 import {
   type AppliedBatch,
   type BatchMetadata,

@@ -2,26 +2,26 @@
 // image includes uncommitted records.
 
 import type { Acl } from '../../model/acls.ts'
+import type { AdvertisedListeners } from '../../model/broker-addresses.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type {
-  BrokerEpoch,
-  ClusterId,
-  DirectoryId,
-  IncarnationId,
-  LeaderEpoch,
-  MetadataOffset,
-  NodeId,
-  Offset,
-  PartitionEpoch,
-  PartitionIndex,
-  TopicId,
-  TopicName,
-  TopicPartition,
+import {
+  type BrokerEpoch,
+  type ClusterId,
+  type DirectoryId,
+  type IncarnationId,
+  type LeaderEpoch,
+  type MetadataOffset,
+  type NodeId,
+  type Offset,
+  type PartitionEpoch,
+  type PartitionIndex,
+  partitionName,
+  type TopicId,
+  type TopicName,
+  type TopicPartition,
 } from '../../model/ids.ts'
-import { partitionName } from '../../model/ids.ts'
 import type { KeyCheck } from '../../model/key-check.ts'
 import { NODES_MAX } from '../../model/limits.ts'
-import type { AdvertisedListeners } from '../../model/listeners/advertised-listeners.ts'
 import type { BackupState } from '../../model/object-storage/backup-state.ts'
 import type { RemoteLog } from '../../model/object-storage/remote-log.ts'
 import type { RestoreState } from '../../model/object-storage/restore-state.ts'

@@ -3,8 +3,7 @@
 
 import { assert } from '../../base/assert.ts'
 import type { MetadataOffset, NodeId } from '../../model/ids.ts'
-import { damageWithin, type LogDamage } from '../../model/object-storage/log-damage.ts'
-import type { RemoteLog } from '../../model/object-storage/remote-log.ts'
+import { damageWithin, type LogDamage, type RemoteLog } from '../../model/object-storage/remote-log.ts'
 import { isSuspectElection, trackAcceptedLoss } from './accepted-loss.ts'
 import {
   type ClusterImage,

@@ -20,8 +20,9 @@ import {
   union,
   withOmittedFallback,
 } from '../../base/schema.ts'
+import { advertisedListenersSchema, kafkaAddressSchema } from '../../model/broker-addresses.ts'
+import { hostSchema, rackSchema } from '../../model/broker-location.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { hostSchema } from '../../model/host.ts'
 import {
   brokerEpochSchema,
   clusterIdSchema,
@@ -35,15 +36,12 @@ import {
   topicIdSchema,
 } from '../../model/id-schemas.ts'
 import type { BrokerEpoch, MetadataOffset, NodeId, TopicId, TopicName } from '../../model/ids.ts'
-import { kafkaAddressSchema } from '../../model/kafka-address.ts'
 import { keyCheckSchema } from '../../model/key-check.ts'
 import { GROUP_NAME_MAX_CHARACTERS, REPLICAS_MAX, TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
-import { advertisedListenersSchema } from '../../model/listeners/advertised-listeners.ts'
 import { metadataVersionSchema } from '../../model/metadata-format-changes.ts'
 import { lineageSchema } from '../../model/metadata-lineage.ts'
 import { remoteLogSchema } from '../../model/object-storage/remote-log.ts'
 import { toQuotaValueList } from '../../model/quotas.ts'
-import { rackSchema } from '../../model/rack.ts'
 import { credentialsSchema, userNameSchema } from '../../model/users.ts'
 import { withAcceptedLoss } from './accepted-loss.ts'
 import {

@@ -17,7 +17,8 @@ import {
   withOmittedFallback,
 } from '../../base/schema.ts'
 import { aclSchema } from '../../model/acls.ts'
-import { hostSchema } from '../../model/host.ts'
+import { advertisedListenersSchema, kafkaAddressSchema } from '../../model/broker-addresses.ts'
+import { hostSchema, rackSchema } from '../../model/broker-location.ts'
 import {
   brokerEpochSchema,
   clusterIdSchema,
@@ -31,7 +32,6 @@ import {
   partitionIndexSchema,
   topicIdSchema,
 } from '../../model/id-schemas.ts'
-import { kafkaAddressSchema } from '../../model/kafka-address.ts'
 import { keyCheckSchema } from '../../model/key-check.ts'
 import {
   GROUP_NAME_MAX_CHARACTERS,
@@ -40,16 +40,13 @@ import {
   TOPIC_NAME_MAX_CHARACTERS,
   VOTERS_MAX,
 } from '../../model/limits.ts'
-import { advertisedListenersSchema } from '../../model/listeners/advertised-listeners.ts'
 import { metadataVersionSchema } from '../../model/metadata-format-changes.ts'
 import { backupIdSchema, backupStateSchema } from '../../model/object-storage/backup-state.ts'
-import { logDamageSchema } from '../../model/object-storage/log-damage.ts'
-import { remoteLogSchema } from '../../model/object-storage/remote-log.ts'
+import { logDamageSchema, remoteLogSchema } from '../../model/object-storage/remote-log.ts'
 import { restoreIdSchema, restoreStateSchema } from '../../model/object-storage/restore-state.ts'
 import { storeCheckSchema } from '../../model/object-storage/store-check.ts'
 import { storeOwnershipSchema } from '../../model/object-storage/store-ownership.ts'
 import { quotaEntitySchema, quotaValuesSchema } from '../../model/quotas.ts'
-import { rackSchema } from '../../model/rack.ts'
 import { moveThrottleSchema } from '../../model/reassignment-throttle.ts'
 import { recoverySchema } from '../../model/recovery.ts'
 import { replicationFactorSchema, topicReplicationFields } from '../../model/topic-replication.ts'

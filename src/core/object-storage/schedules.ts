@@ -3,8 +3,12 @@
 //
 // The retention of backups counts them instead of measuring their age, so neither a clock that jumps nor a long run of failures deletes the
 // last good one.
-import { wasUnavailable } from '../../model/object-storage/backup-damage.ts'
-import { type BackupState, isIntact, isWhole } from '../../model/object-storage/backup-state.ts'
+import {
+  type BackupState,
+  isIntact,
+  isWhole,
+  wasUnavailable,
+} from '../../model/object-storage/backup-state.ts'
 import type { StoreCheckState } from '../../model/object-storage/store-check.ts'
 
 const RETRY_AFTER_FAILURE_MS = 5 * 60_000

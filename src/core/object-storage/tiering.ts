@@ -1,7 +1,7 @@
 // When a tiered partition's records go into the object store, how fast they do, and when retention deletes them there.
 import type { Offset } from '../../model/ids.ts'
+import { BACKLOG_SAMPLES_MAX } from '../../model/object-storage/object-limits.ts'
 import type { RemoteRange } from '../../model/object-storage/remote-log.ts'
-import { BACKLOG_SAMPLES_MAX } from '../../model/object-storage/upload-limits.ts'
 import {
   type RetentionCause,
   type RetentionClockReading,

@@ -3,8 +3,7 @@
 // has not been delivered yet, and one below it that is in no range is finished. A range in the state `archiving` has failed for good, and
 // waits for its dead letter. `CopyIndex` helps to follow a job from there.
 import type { Offset } from '../../model/ids.ts'
-import type { ListedJobState } from '../../model/queues/job-states.ts'
-import type { JobStatusState } from '../../model/queues/jobs.ts'
+import type { JobStatusState, ListedJobState } from '../../model/queues/jobs.ts'
 import { lastErrorAt, outcomeAt } from './job-history.ts'
 import { newRecords, type OffsetRange, type RecordState, rangeAt } from './record-ranges.ts'
 import type { SharePartitionState } from './share-partition.ts'

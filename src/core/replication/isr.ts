@@ -5,7 +5,7 @@
 // fsynced the log, or written it if flush.messages is above 1. `synced` is the metadata's note that every ISR member has fsynced all
 // committed records.
 import { assert, unreachable } from '../../base/assert.ts'
-import type { ErrorName } from '../../model/error-codes.ts'
+import type { ErrorName } from '../../model/errors.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch } from '../../model/ids.ts'
 import { type DiskFault, faultRank } from '../../model/vitals.ts'
 

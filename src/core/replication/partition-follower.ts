@@ -11,7 +11,7 @@
 // To *restart* a log means to empty it, and to fetch again from a given offset. To *save* records means to copy them to a file for the
 // operator before they are discarded.
 import { assert, unreachable } from '../../base/assert.ts'
-import type { ErrorName } from '../../model/error-codes.ts'
+import type { ErrorName } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
 import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
 import {

@@ -8,7 +8,7 @@
 //
 // The rules are those of Kafka's Partition with KIP-841, 903 and 966, except that with flush.messages=1 only fsynced records count.
 import { assert, unreachable } from '../../base/assert.ts'
-import type { ErrorName } from '../../model/error-codes.ts'
+import type { ErrorName } from '../../model/errors.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
 import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
 import { mustCopyAgain } from './deletion-limits.ts'

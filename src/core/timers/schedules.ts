@@ -3,7 +3,7 @@
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { ClusterId, MetadataOffset } from '../../model/ids.ts'
 import { userNameOf } from '../../model/login.ts'
-import type { TimerSchedule } from '../../model/timers/schedule.ts'
+import type { TimerSchedule } from '../../model/timers.ts'
 import type { User } from '../../model/users.ts'
 import {
   decodeSchedule,

@@ -16,8 +16,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, MetadataOffset, Offset, PartitionIndex } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, TIMER_BATCH_BYTES } from '../../model/limits.ts'
 import { JOB_TIMER_STATES } from '../../model/queues/jobs.ts'
-import type { TimerSchedule } from '../../model/timers/schedule.ts'
-import { PUBLISHED_TIMER_HEADERS } from '../../model/timers/timer-headers.ts'
+import { PUBLISHED_TIMER_HEADERS, type TimerSchedule } from '../../model/timers.ts'
 import type { KeySlice } from '../log/key-map.ts'
 
 export const TOPIC_ID_BYTES = 22

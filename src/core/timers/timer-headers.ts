@@ -3,15 +3,15 @@
 import { calendarTimeMs } from '../../base/calendar-time.ts'
 import { parseDurationMs } from '../../base/units.ts'
 import { TIMER_DELAY_MAX_MS } from '../../model/limits.ts'
-import { findCronMistake } from '../../model/timers/cron-dialects.ts'
 import {
   CRON_MAX_CHARACTERS,
   DEFAULT_TIME_ZONE,
+  findCronMistake,
   SCHEDULE_DURATION_MIN_MS,
   TIME_ZONE_MAX_CHARACTERS,
+  TIMER_HEADERS,
   type TimerSchedule,
-} from '../../model/timers/schedule.ts'
-import { TIMER_HEADERS } from '../../model/timers/timer-headers.ts'
+} from '../../model/timers.ts'
 
 /** March 1973 in milliseconds, and the year 5138 in seconds. */
 const EPOCH_MS_MIN = 1e11

@@ -20,7 +20,7 @@ import { readMarker } from '../../formats/record/transaction-marker.ts'
 import type { Offset, TopicId } from '../../model/ids.ts'
 import { TIMER_BATCH_BYTES } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
-import type { TransactionMarker } from '../../model/transactions/transaction.ts'
+import type { TransactionMarker } from '../../model/transactions.ts'
 import { halfSipHash, type KeySlice } from '../log/key-map.ts'
 import type { ScheduleProgress } from './schedules.ts'
 import {

@@ -21,12 +21,12 @@ import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { addKeyIndexCommand } from '../../model/key-check.ts'
 import { LOOKUP_KEY_MAX_BYTES } from '../../model/keys.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, RECORD_ERRORS_MAX } from '../../model/limits.ts'
-import type { TimerSchedule } from '../../model/timers/schedule.ts'
 import {
   PUBLISHED_TIMER_HEADERS,
   TIMER_HEADERS,
+  type TimerSchedule,
   timerIdValidationError,
-} from '../../model/timers/timer-headers.ts'
+} from '../../model/timers.ts'
 import { isInternalTopicName, topicNameValidationError } from '../../model/topic-name.ts'
 import { invalid, type Refusal, refusalBy, type TargetTopic } from './publication.ts'
 import type { ScheduleProgress } from './schedules.ts'

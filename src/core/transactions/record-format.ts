@@ -20,7 +20,7 @@ import {
 } from '../../formats/kafka-wire/codec/types.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex, TopicId, TopicName } from '../../model/ids.ts'
-import { TRANSACTION_STATES } from '../../model/transactions/transaction.ts'
+import { TRANSACTION_STATES } from '../../model/transactions.ts'
 import { EPOCH_BUMP_CAUSES, type TransactionMetadata, type TransactionPartition } from './transactional-id.ts'
 
 const KEY_TYPE = 0

@@ -19,7 +19,7 @@ import type {
   TransactionalProducerIdentity,
   TransactionState,
   TransactionVersion,
-} from '../../model/transactions/transaction.ts'
+} from '../../model/transactions.ts'
 
 /** The highest epoch that a producer is given. The one above is reserved for the markers of its last transaction. */
 export const ASSIGNED_EPOCH_MAX = 32_766

@@ -1,7 +1,7 @@
 // Describes one API of the native protocol, which Vltava's own clients and nodes speak. The other files of this folder define the APIs with
 // `defineApi`. A peer is a node of the same cluster at the other end of a connection.
 import type { Schema } from '../../base/schema.ts'
-import type { ErrorName } from '../../model/error-codes.ts'
+import type { ErrorName } from '../../model/errors.ts'
 
 /**
  * Who may call an API. `anyone`: even before the handshake. `client`: any connection after hello and authentication, including

@@ -17,8 +17,9 @@ import {
   withFallback,
   withOmittedFallback,
 } from '../../base/schema.ts'
+import { advertisedListenersSchema, kafkaAddressSchema } from '../../model/broker-addresses.ts'
+import { hostSchema, rackSchema } from '../../model/broker-location.ts'
 import { diskReportSchema } from '../../model/disk-space.ts'
-import { hostSchema } from '../../model/host.ts'
 import {
   brokerEpochSchema,
   directoryIdSchema,
@@ -30,7 +31,6 @@ import {
   partitionIndexSchema,
   topicIdSchema,
 } from '../../model/id-schemas.ts'
-import { kafkaAddressSchema } from '../../model/kafka-address.ts'
 import {
   METADATA_SNAPSHOT_MAX_BYTES,
   NODES_MAX,
@@ -38,13 +38,11 @@ import {
   REPLICAS_PER_BROKER_MAX,
   REPORTED_TRUNCATED_LOGS_MAX,
 } from '../../model/limits.ts'
-import { advertisedListenersSchema } from '../../model/listeners/advertised-listeners.ts'
-import { logConflictSchema } from '../../model/log-conflict.ts'
 import { METADATA_VERSION, metadataVersionSchema } from '../../model/metadata-format-changes.ts'
 import { metadataPositionSchema } from '../../model/metadata-lineage.ts'
-import { rackSchema } from '../../model/rack.ts'
 import { controllerTimeSchema, standbyReportSchema } from '../../model/standby/standby-status.ts'
 import { internalTopicFactorsSchema } from '../../model/topic-replication.ts'
+import { logConflictSchema } from '../../model/unclean-election.ts'
 import { vitalsSchema } from '../../model/vitals.ts'
 import { defineApi } from './api.ts'
 import { configListSchema } from './topics.ts'

@@ -10,7 +10,7 @@ import {
   withFallback,
   withOmittedFallback,
 } from '../../base/schema.ts'
-import { hostSchema } from '../../model/host.ts'
+import { hostSchema, rackSchema } from '../../model/broker-location.ts'
 import {
   clusterIdSchema,
   leaderEpochSchema,
@@ -29,7 +29,6 @@ import {
   TOPIC_NAME_MAX_CHARACTERS,
   TOPICS_PER_REQUEST_MAX,
 } from '../../model/limits.ts'
-import { rackSchema } from '../../model/rack.ts'
 import { replicationFactorSchema, topicReplicationSchema } from '../../model/topic-replication.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'

@@ -11,7 +11,7 @@ import {
   topicIdSchema,
 } from '../../model/id-schemas.ts'
 import { PARTITIONS_PER_REQUEST_MAX, REPLICAS_MAX } from '../../model/limits.ts'
-import { offsetRangesSchema } from '../../model/object-storage/log-damage.ts'
+import { offsetRangesSchema } from '../../model/object-storage/remote-log.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 

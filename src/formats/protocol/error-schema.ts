@@ -1,6 +1,5 @@
 import { type Infer, integer, nullable, struct, text } from '../../base/schema.ts'
-import { ERRORS, type ErrorName, errorNameForCode } from '../../model/error-codes.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { ERRORS, type ErrorName, errorNameForCode, VltavaError } from '../../model/errors.ts'
 
 /** Longer error messages are truncated on the wire. */
 export const DETAIL_MAX_CHARACTERS = 4_096

@@ -29,7 +29,7 @@ import {
   PARTITIONS_PER_REQUEST_MAX,
   READ_RECORDS_MAX,
 } from '../../model/limits.ts'
-import { ISOLATION_LEVELS } from '../../model/transactions/transaction.ts'
+import { ISOLATION_LEVELS } from '../../model/transactions.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 import {

@@ -15,9 +15,13 @@ import {
   text,
   withOmittedFallback,
 } from '../../base/schema.ts'
-import { clusterIdSchema, incarnationIdSchema, nodeIdSchema } from '../../model/id-schemas.ts'
+import {
+  clusterIdSchema,
+  incarnationIdSchema,
+  nodeIdSchema,
+  recoveryIdSchema,
+} from '../../model/id-schemas.ts'
 import { GROUP_NAME_MAX_CHARACTERS, QUORUM_MEMBERS_MAX } from '../../model/limits.ts'
-import { recoveryIdSchema } from '../../model/recovery-id-schema.ts'
 import { defineApi } from './api.ts'
 
 export const NONCE_BYTES = 32

@@ -14,7 +14,7 @@ import {
 import { directoryIdSchema, metadataOffsetSchema, nodeIdSchema } from '../../model/id-schemas.ts'
 import { NODES_MAX, QUORUM_MEMBERS_MAX, VOTERS_MAX } from '../../model/limits.ts'
 import { metadataVersionSchema } from '../../model/metadata-format-changes.ts'
-import { NON_VOTER_STATES } from '../../model/non-voter-states.ts'
+import { NON_VOTER_STATES } from '../../model/quorum-texts.ts'
 import { defineApi } from './api.ts'
 
 const term = integer(0, Number.MAX_SAFE_INTEGER)

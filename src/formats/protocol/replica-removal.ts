@@ -5,7 +5,7 @@
 
 import { boolean, type Infer, integer, nullable, struct } from '../../base/schema.ts'
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'
-import { offsetRangesSchema } from '../../model/object-storage/log-damage.ts'
+import { offsetRangesSchema } from '../../model/object-storage/remote-log.ts'
 import { defineApi } from './api.ts'
 
 /** The partitions that the controller checks at once. Each reads one log at full speed. */

@@ -1,8 +1,7 @@
 // Validates received record batches, on leaders, followers and consumers. CORRUPT_MESSAGE means that the bytes were corrupted in
 // transit or on disk; another replica may have them intact. INVALID_RECORD means intact bytes with invalid content.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import type { ErrorName } from '../../model/error-codes.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { type ErrorName, VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, COMPRESSED_BATCHES_MAX } from '../../model/limits.ts'
 import { DECOMPRESSED_MAX_BYTES, decompressRecords } from './batch-compression.ts'
 import {

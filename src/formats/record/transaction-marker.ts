@@ -3,7 +3,7 @@
 
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
-import type { TransactionMarker } from '../../model/transactions/transaction.ts'
+import type { TransactionMarker } from '../../model/transactions.ts'
 import { BatchBuilder } from './batch-builder.ts'
 import {
   batchSizeOf,

@@ -2,8 +2,7 @@
 // that is not `definite`, which means that the write may have had an effect, it gets a 504 whatever its error code is.
 import { stackWithCauses } from '../../base/error-causes.ts'
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import { ERRORS, type ErrorName } from '../../model/error-codes.ts'
-import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { ERRORS, type ErrorName, toVltavaError, VltavaError } from '../../model/errors.ts'
 
 export type ReplyHeaders = Record<string, string>
 

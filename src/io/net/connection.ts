@@ -24,8 +24,7 @@ import {
   type ResponseKind,
 } from '../../formats/protocol/wire/frame.ts'
 import type { GeneratedCodecs } from '../../formats/protocol/wire/generated-codecs.ts'
-import { ERRORS, errorNameForCode } from '../../model/error-codes.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { ERRORS, errorNameForCode, VltavaError } from '../../model/errors.ts'
 import type { IncarnationId, NodeId } from '../../model/ids.ts'
 import {
   HEADER_MAX_BYTES,

@@ -5,13 +5,14 @@ import { groupBy } from '../../base/group-by.ts'
 import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../formats/kafka-wire/apis/acls.ts'
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { createAcls, deleteAcls } from '../../formats/protocol/security/access-admin.ts'
-import { type AclQuery, aclMatcher } from '../../model/acl-filter.ts'
 import {
   ACL_OPERATIONS,
   ACL_PATTERNS,
   ACL_PERMISSIONS,
   ACL_RESOURCES,
   type Acl,
+  type AclQuery,
+  aclMatcher,
   aclValidationError,
 } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -11,8 +11,7 @@ import {
   syncGroupApi,
 } from '../../formats/kafka-wire/apis/classic-groups.ts'
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
-import type { ErrorName } from '../../model/error-codes.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { type ErrorName, VltavaError } from '../../model/errors.ts'
 import { MEMBERS_PER_GROUP_MAX, PROTOCOLS_PER_MEMBER_MAX } from '../../model/limits.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'

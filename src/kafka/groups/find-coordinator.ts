@@ -5,7 +5,7 @@ import type { FoundCoordinator } from '../../broker/cluster/coordinator-topic.ts
 import { findCoordinatorApi } from '../../formats/kafka-wire/apis/classic-groups.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { checkTransactionalId } from '../../model/transactions/transaction.ts'
+import { checkTransactionalId } from '../../model/transactions.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import { kafkaBroker } from '../serving/brokers.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'

@@ -10,8 +10,7 @@ import {
   listGroupsApi,
 } from '../../formats/kafka-wire/apis/group-admin.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
-import type { ErrorName } from '../../model/error-codes.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { type ErrorName, VltavaError } from '../../model/errors.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { type Policy, policy } from '../serving/policy.ts'

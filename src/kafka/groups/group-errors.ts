@@ -1,5 +1,4 @@
-import type { ErrorName } from '../../model/error-codes.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { type ErrorName, VltavaError } from '../../model/errors.ts'
 import { KAFKA_ERRORS, type KafkaError, toKafkaError } from '../serving/kafka-errors.ts'
 
 type ErrorSubstitutes = Readonly<Partial<Record<ErrorName, keyof typeof KAFKA_ERRORS>>>

@@ -8,8 +8,8 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import type { FrameStream } from '../../io/net/frame-stream.ts'
 import { PendingResponse, type ResponseOutput } from '../../io/net/pending-response.ts'
 import type { TlsInfo } from '../../io/net/tls.ts'
+import type { ClientListener, KafkaAddress } from '../../model/broker-addresses.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { KafkaAddress } from '../../model/kafka-address.ts'
 import {
   KAFKA_FRAME_MAX_BYTES,
   KAFKA_IDLE_MAX_MS,
@@ -17,7 +17,6 @@ import {
   MESSAGE_UNAUTHENTICATED_MAX_BYTES,
   REQUESTS_IN_FLIGHT_MAX,
 } from '../../model/limits.ts'
-import type { ClientListener } from '../../model/listeners/advertised-listeners.ts'
 import { ANONYMOUS, type Login } from '../../model/login.ts'
 import type { KafkaClientConnection } from '../serving/call.ts'
 import {

@@ -1,8 +1,7 @@
 // The brokers as a Kafka client sees them: each with its address on the listener through which that client has connected.
 import type { BrokerNode } from '../../broker/broker-node.ts'
+import { addressOnListener, type KafkaAddress, parseKafkaAddress } from '../../model/broker-addresses.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { type KafkaAddress, parseKafkaAddress } from '../../model/kafka-address.ts'
-import { addressOnListener } from '../../model/listeners/advertised-listeners.ts'
 import type { KafkaClientConnection } from './call.ts'
 
 export interface KafkaBroker extends KafkaAddress {

@@ -2,7 +2,7 @@
 // API. So each transient error must become a code that clients retry for that kind of request.
 import { toPartitionError } from '../../broker/common/partition-error.ts'
 import type { WireError } from '../../formats/protocol/error-schema.ts'
-import { ERRORS, type ErrorName, errorNameForCode } from '../../model/error-codes.ts'
+import { ERRORS, type ErrorName, errorNameForCode } from '../../model/errors.ts'
 
 /** Native error codes below this equal Kafka's. */
 const FIRST_VLTAVA_CODE = 1_000

@@ -1,8 +1,5 @@
 import { VltavaError } from '../../model/errors.ts'
-import {
-  checkTransactionalId,
-  type TransactionalProducerIdentity,
-} from '../../model/transactions/transaction.ts'
+import { checkTransactionalId, type TransactionalProducerIdentity } from '../../model/transactions.ts'
 
 /** Checks the producer of a Kafka request against the bounds of the native schemas. No coordinator assigns an id or epoch outside them. */
 export function checkProducerIdentity({

@@ -8,7 +8,7 @@ import {
 } from '../../formats/kafka-wire/apis/transactions.ts'
 import type { KafkaApi } from '../../formats/kafka-wire/codec/api.ts'
 import { UNREACHABLE_VERSION as NEVER } from '../../formats/kafka-wire/codec/types.ts'
-import type { TransactionVersion } from '../../model/transactions/transaction.ts'
+import type { TransactionVersion } from '../../model/transactions.ts'
 import { KAFKA_ERRORS } from './kafka-errors.ts'
 
 type KafkaErrorName = keyof typeof KAFKA_ERRORS

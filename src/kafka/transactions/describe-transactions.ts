@@ -4,7 +4,7 @@ import {
 } from '../../formats/kafka-wire/apis/transaction-admin.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
-import { checkTransactionalId, type TransactionState } from '../../model/transactions/transaction.ts'
+import { checkTransactionalId, type TransactionState } from '../../model/transactions.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import { groupRowsByTopic, processEntries } from '../admin/entries.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'

@@ -3,7 +3,7 @@
 // gives up on a request opens a new connection, and never uses the old one again.
 import type { Clock } from '../../base/clock.ts'
 import { KAFKA_TRACKED_PRODUCER_EPOCHS_MAX } from '../../model/limits.ts'
-import type { ProducerIdAndEpoch } from '../../model/transactions/transaction.ts'
+import type { ProducerIdAndEpoch } from '../../model/transactions.ts'
 import type { KafkaClientConnection } from '../serving/call.ts'
 
 type Connection = Pick<KafkaClientConnection, 'openedAtMs'>

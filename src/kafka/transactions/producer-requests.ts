@@ -10,15 +10,14 @@ import {
   endTxnApi,
 } from '../../formats/kafka-wire/apis/transactions.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
-import type { ErrorName } from '../../model/error-codes.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { type ErrorName, VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
 import { isWrittenOnlyByBrokers } from '../../model/topic-name.ts'
 import {
   checkTransactionalId,
   type ProducerIdAndEpoch,
   type TransactionalProducerIdentity,
-} from '../../model/transactions/transaction.ts'
+} from '../../model/transactions.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import { checkPartitionsCount } from '../data/request-bounds.ts'
 import type { KafkaCall, KafkaClientConnection, KafkaRouter } from '../serving/call.ts'

@@ -1,5 +1,6 @@
 // The limits of writing, reading and collecting objects in the object store. None of them is part of a stored format. A data object holds
 // record batches in indexed blocks. Manifests list the data objects as a tree, and the collector deletes objects that nothing refers to.
+
 const KIB = 1024
 const MIB = 1024 * KIB
 
@@ -31,3 +32,32 @@ export const REMOTE_QUEUED_LOADS_MAX = 4096
 export const COLLECTOR_BATCH_KEYS = 20_000
 /** The collector's requests in flight. */
 export const COLLECTOR_CONCURRENCY = 8
+
+// The reads of consumers, for each broker.
+
+/** Distinct fetch positions that are being loaded. Further fetches wait, so that abandoned loads cannot pile up in an outage. */
+export const REMOTE_LOADING_POSITIONS_MAX = 1_024
+/** Loaded batches that wait for their fetch outside of the cache. */
+export const REMOTE_LOADED_MAX_BYTES = 8 * 1024 * 1024
+/** Fetch positions whose last failure is remembered. */
+export const REMOTE_FAILURES_MAX = 10_000
+/** Lookups and point reads (single reads without a consumer) in flight; one for each partition of a large broker. */
+export const REMOTE_WAITS_MAX = 10_000
+/** What point reads and scans hold together while they wait for the store: two reads of the largest size. */
+export const REMOTE_WAITING_MAX_BYTES = 16 * 1024 * 1024
+/**
+ * How long a request waits for the store. It is below the clients' default request timeouts, so that they learn the cause. The read goes
+ * on, and a retry finds its result in the cache.
+ */
+export const REMOTE_WAIT_MAX_MS = 10_000
+
+// Uploads and retention.
+
+/** Bytes that an upload reads and checks in one turn of the event loop, which producers may have to wait for. */
+export const UPLOAD_READ_BYTES = 256 * 1024
+/** Partitions in one commit-remote-log request. Each becomes a metadata record of about 200 bytes. */
+export const REMOTE_LOG_COMMITS_MAX = 1_000
+/** Objects that retention drops with one commit, so that a long walk does not hold up the partition's uploads. */
+export const RETENTION_OBJECTS_MAX = 10_000
+/** Samples per partition from which the age of its upload backlog is estimated. */
+export const BACKLOG_SAMPLES_MAX = 16

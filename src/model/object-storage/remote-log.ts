@@ -1,7 +1,9 @@
 // What the cluster metadata holds about a remote log: the part of a partition that is in an object store. The records are in data objects,
 // and immutable manifests list those objects. The metadata only points to the root manifest, so its size does not depend on the number of
 // objects. A restored partition also has a source, which says where in the backup's store its history still lies.
-
+//
+// The metadata also has the known damage: the objects that are missing or corrupt. It lists offsets and not objects, so its size is bounded
+// however many objects are affected (docs/adr/0069-damage-is-recorded-and-repaired.md).
 import {
   boolean,
   type Infer,
@@ -13,9 +15,63 @@ import {
   struct,
   text,
 } from '../../base/schema.ts'
-import { leaderEpochOrNoneSchema, leaderEpochSchema, offsetSchema } from '../id-schemas.ts'
+import {
+  leaderEpochOrNoneSchema,
+  leaderEpochSchema,
+  offsetSchema,
+  partitionIndexSchema,
+  topicIdSchema,
+} from '../id-schemas.ts'
 import type { LeaderEpoch, Offset } from '../ids.ts'
-import { logDamageSchema } from './log-damage.ts'
+import {
+  intersection,
+  OFFSET_RANGES_MAX,
+  type OffsetRange,
+  offsetRangeSchema,
+  unionOf,
+} from './offset-ranges.ts'
+
+export const DAMAGE_PROBLEM_MAX_CHARACTERS = 500
+
+export const offsetRangesSchema = list(offsetRangeSchema, OFFSET_RANGES_MAX)
+export const damageProblemSchema = text(DAMAGE_PROBLEM_MAX_CHARACTERS)
+
+/** The known damage of one partition. At least one of `damaged` and `lost` has a range. */
+export const logDamageSchema = struct({
+  /** The offsets that the leader has yet to examine and upload again. */
+  damaged: offsetRangesSchema,
+  /** The offsets of objects that the leader could not replace. It tries again from time to time. */
+  lost: offsetRangesSchema,
+  /** The lost offsets from here on still have a copy. Deleting the records before it ends the loss. */
+  resumeOffset: offsetSchema,
+  /** Whether a replica was down during the search for copies, and so may have one. */
+  hasUnaskedReplica: boolean(),
+  /** Names one of the objects, and what is wrong with it. */
+  problem: damageProblemSchema,
+})
+
+export type LogDamage = Infer<typeof logDamageSchema>
+
+/** The offsets whose objects are damaged or lost, so that the store does not count as a copy of them. */
+export function untrustedRanges(damage: LogDamage | undefined): OffsetRange[] {
+  return damage === undefined ? [] : unionOf([...damage.damaged, ...damage.lost], 2 * OFFSET_RANGES_MAX)
+}
+
+/**
+ * The part of the damage that lies within `range`, the offsets that the partition's objects now cover; undefined if none does. Once the
+ * records before `resumeOffset` are deleted, all remaining lost offsets have a copy. They then count as `damaged` again, so that the leader
+ * uploads them.
+ */
+export function damageWithin(damage: LogDamage | undefined, range: OffsetRange): LogDamage | undefined {
+  if (damage === undefined) return undefined
+  const clip = (ranges: readonly OffsetRange[]): OffsetRange[] =>
+    unionOf(ranges.map((each) => intersection(each, range)))
+  const isRestRepairable = damage.resumeOffset <= range.startOffset
+  const damaged = clip(isRestRepairable ? [...damage.damaged, ...damage.lost] : damage.damaged)
+  const lost = isRestRepairable ? [] : clip(damage.lost)
+  if (damaged.length + lost.length === 0) return undefined
+  return { ...damage, damaged, lost, ...(lost.length === 0 && { resumeOffset: 0, hasUnaskedReplica: false }) }
+}
 
 const count = integer(0, Number.MAX_SAFE_INTEGER)
 
@@ -51,7 +107,7 @@ export function emptyRange(offset: Offset): RemoteRange {
 }
 
 /** Where the history of a restored partition is, until it has been copied or downloaded. */
-export const remoteSourceSchema = struct({
+const remoteSourceSchema = struct({
   /** The id of the restore, whose state has the URL of the store. */
   restoreId: text(100),
   /** The key prefix of the original partition in that store. */
@@ -69,7 +125,7 @@ export const REMEMBERED_WRITERS_MAX = 8
 export const WRITER_ID_DIGITS = 6
 
 /** A random id for each leadership. Its hexadecimal digits begin the random part of the object names that the leader writes. */
-export const writerIdSchema = integer(0, 16 ** WRITER_ID_DIGITS - 1)
+const writerIdSchema = integer(0, 16 ** WRITER_ID_DIGITS - 1)
 
 export const remoteLogSchema = struct({
   /** Incremented by every change, from 1. A commit names the version that it replaces. */
@@ -105,3 +161,22 @@ export type RemoteLog = Infer<typeof remoteLogSchema>
 export function restoredEpochOf(remoteLog: RemoteLog | undefined): LeaderEpoch | undefined {
   return remoteLog?.restoredEpoch ?? remoteLog?.source?.leaderEpoch
 }
+
+export const remoteLogVersionSchema = integer(0, Number.MAX_SAFE_INTEGER)
+
+/** A leader's proposal to replace the range of its partition that is in the object store. */
+export const remoteLogCommitSchema = struct({
+  topicId: topicIdSchema,
+  partition: partitionIndexSchema,
+  leaderEpoch: leaderEpochSchema,
+  /** The version of the remote log from which `range` was derived; 0 if there was none. */
+  previousVersion: remoteLogVersionSchema,
+  /** The new range. Its objects and manifests are in the store. */
+  range: remoteRangeSchema,
+  /** The base offset of the first added object; null if none is added. */
+  appendedFrom: nullable(offsetSchema),
+  /** The random id of this leadership, which is also in the names of the objects that the leader writes. */
+  writerId: optional(writerIdSchema),
+})
+
+export type RemoteLogCommit = Infer<typeof remoteLogCommitSchema>

@@ -2,15 +2,14 @@
 // the controller. One broker checks the objects of all tiered partitions and backups, over and over. One run through them is a pass.
 import { boolean, type Infer, integer, nullable, struct, union } from '../../base/schema.ts'
 import { metadataOffsetSchema, offsetSchema, partitionIndexSchema, topicIdSchema } from '../id-schemas.ts'
-import { backupFindingsSchema } from './backup-damage.ts'
-import { backupIdSchema } from './backup-state.ts'
-import { damageProblemSchema, offsetRangesSchema } from './log-damage.ts'
+import { backupFindingsSchema, backupIdSchema } from './backup-state.ts'
 import { offsetRangeSchema } from './offset-ranges.ts'
+import { damageProblemSchema, offsetRangesSchema } from './remote-log.ts'
 
 const count = integer(0, Number.MAX_SAFE_INTEGER)
 const target = { topicId: topicIdSchema, partition: partitionIndexSchema } as const
 
-export const storeCheckPassSchema = struct({
+const storeCheckPassSchema = struct({
   /** The metadata offset at the start of the pass, which has checked everything that the metadata named then. */
   metadataOffset: metadataOffsetSchema,
   /** The wall time of its end. */

@@ -1,15 +1,15 @@
-// The names of dead-letter and retry topics, and the headers that say where a dead letter came from and why it failed. A dead letter, or
-// letter, is a copy of a record whose handling failed for good, and its source is that record. Members of consumer groups write letters
-// themselves; for queues the broker does. A replay copies a letter back to the source topic, or to the retry topic of the group that
-// failed.
+// The names of dead-letter topics, retry topics and the groups of replays, and the headers that say where a dead letter came from and why
+// it failed. A dead letter, or letter, is a copy of a record whose handling failed for good, and its source is that record. Members of
+// consumer groups write letters themselves; for queues the broker does. A replay copies a letter back to the source topic, or to the retry
+// topic of the group that failed.
 //
 // A letter can fail in turn, if a worker reads the dead-letter topic. Such a letter of a letter also names its origin, the first record of
 // the chain.
-
 import { crc32c } from '../../base/crc32c.ts'
 import { toWellFormed } from '../../base/unicode.ts'
-import type { Offset, PartitionIndex } from '../ids.ts'
-import { TOPIC_NAME_MAX_CHARACTERS } from '../limits.ts'
+import { PROGRESS_GROUP_PREFIX } from '../group-names.ts'
+import type { Offset, PartitionIndex, TopicName } from '../ids.ts'
+import { GROUP_NAME_MAX_CHARACTERS, TOPIC_NAME_MAX_CHARACTERS } from '../limits.ts'
 import { hasWorkerTopicPrefix } from '../topic-name.ts'
 
 /** A hyphen and eight hexadecimal digits. */
@@ -248,4 +248,47 @@ export function parseReplayedRecord(record: StoredRecord): DeadLetterInfo | null
   const letter = parseDeadLetter(record)
   if (letter === null || letter.group === null) return null
   return record.topic === retryTopicName(letter.topic, letter.group) ? letter : null
+}
+
+/** Leaves room for a slash and a checksum, so that the names of the sources' groups can begin with the topic's group. */
+const TOPIC_GROUP_MAX_CHARACTERS = GROUP_NAME_MAX_CHARACTERS - 1 - CHECKSUM_CHARACTERS
+
+/**
+ * Names the consumer groups in which replays of dead letters store their progress. A replay reads a dead-letter topic, and commits offsets
+ * in it like a consumer, on two levels:
+ * - The topic's group: every record before its offsets is done. Most topics need nothing else.
+ * - A source's group, for the letters of one source topic and failed group: those before its offsets are done. It is used only when a
+ *   replay leaves an earlier letter pending, for example because it selects a single group of a shared topic. A letter is pending unless
+ *   one of the two groups has passed it, or the metadata of the topic group's offset marks it as done.
+ */
+export function topicProgressGroup(deadLetterTopic: string): string {
+  return safeName(PROGRESS_GROUP_PREFIX + deadLetterTopic, TOPIC_GROUP_MAX_CHARACTERS)
+}
+
+/** The existing topic whose progress group has this name, which is also the transactional id of its replays. */
+export function topicOfProgressGroup(
+  group: string,
+  topics: ReadonlyMap<TopicName, unknown>,
+): TopicName | null {
+  const name = group.slice(PROGRESS_GROUP_PREFIX.length)
+  if (group.length < TOPIC_GROUP_MAX_CHARACTERS) return topics.has(name) ? name : null
+  const start = name.slice(0, -CHECKSUM_CHARACTERS)
+  return (
+    [...topics.keys()].find((topic) => topic.startsWith(start) && topicProgressGroup(topic) === group) ?? null
+  )
+}
+
+export function sourceProgressGroup(
+  deadLetterTopic: string,
+  { topic, group }: Pick<DeadLetterInfo, 'topic' | 'group'>,
+): string {
+  return safeName(`${topicProgressGroup(deadLetterTopic)}/${topic}/${group ?? ''}`, GROUP_NAME_MAX_CHARACTERS)
+}
+
+/** Headers may hold any text. The result is a valid group id that needs no quotes in a shell. */
+function safeName(name: string, maxCharacters: number): string {
+  const plain = name.replace(/[^\w./-]/g, '_')
+  if (plain === name && name.length <= maxCharacters) return name
+  const checksum = crc32c(new TextEncoder().encode(name)).toString(16).padStart(8, '0')
+  return `${plain.slice(0, maxCharacters - CHECKSUM_CHARACTERS)}-${checksum}`
 }

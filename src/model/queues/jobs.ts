@@ -1,7 +1,31 @@
-// Names and limits for jobs that applications look up or cancel by an id of their own choice (ADR 107). The key index turns the id into an
-// offset, and the state of the queue tells what became of that offset.
+// The states of a queue's jobs, and the names and limits for jobs that applications look up or cancel by an id of their own choice (ADR
+// 107). The key index turns the id into an offset, and the state of the queue tells what became of that offset.
+
 import { operand, shellQuote } from '../../base/printable.ts'
 import { VltavaError } from '../errors.ts'
+
+/** The states of an unfinished job that a queue can list. */
+export const LISTED_JOB_STATES = ['waiting', 'active', 'backoff', 'dead-lettering'] as const
+
+/**
+ * The state of an unfinished job.
+ * - `waiting`: for a worker, or for the queue's pause, limits or order by key.
+ * - `active`: a worker holds its lock.
+ * - `backoff`: it waits for the time of its next attempt.
+ * - `dead-lettering`: it failed for good, and its dead letter is not written yet.
+ */
+export type ListedJobState = (typeof LISTED_JOB_STATES)[number]
+
+export const JOB_STATES = [...LISTED_JOB_STATES, 'uncommitted', 'finished', 'deleted', 'no-record'] as const
+
+/**
+ * The state of an offset in a queue: a `ListedJobState`, or one of these.
+ * - `uncommitted`: the queue cannot read it yet. It is not replicated, or it is in or after an open transaction.
+ * - `finished`: the queue will not deliver it again. `topic.job()` tells how it ended.
+ * - `deleted`: it is below the log start, whether or not it was finished.
+ * - `no-record`: it is a transaction marker, its transaction was aborted, or compaction removed it.
+ */
+export type JobState = (typeof JOB_STATES)[number]
 
 export const JOB_STATUS_STATES = [
   'delayed',

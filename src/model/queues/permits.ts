@@ -4,7 +4,7 @@
 //
 // A worker's free slots are the further jobs that it could start. A leader asks for the permits that those slots need, and separately for
 // spare permits for its other waiting records.
-import type { QueuePolicy, QueueRateLimit } from './queue-policy.ts'
+import type { QueueLimits, QueueRateLimit } from './queue-policy.ts'
 
 const REPORT_TIMEOUT_MS = 30_000
 const SLOW_REPORT_TIMEOUT_MS = 120_000
@@ -45,8 +45,6 @@ export interface PermitGrant {
   /** The permits that the leader may keep without a free slot. 0 or absent near a limit. */
   readonly sparesMax?: number | undefined
 }
-
-export type QueueLimits = Pick<QueuePolicy, 'concurrencyLimit' | 'rateLimit'>
 
 export function hasLimits({ concurrencyLimit, rateLimit }: QueueLimits): boolean {
   return concurrencyLimit !== undefined || rateLimit !== undefined

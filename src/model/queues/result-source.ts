@@ -20,7 +20,7 @@ interface StoredRecord {
   readonly headers: readonly { readonly key: string; readonly value: Uint8Array | null }[]
 }
 
-export interface ResultSource {
+interface ResultSource {
   /** The key of the job; null if the record does not say, so that only the job's record can tell. */
   readonly key: Uint8Array | null
   readonly source: CopySource

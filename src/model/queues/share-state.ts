@@ -59,7 +59,7 @@ export interface ShareSummary {
 
 /** What the coordinator stores for a share partition. */
 export interface ShareState extends ShareSummary {
-  /** The unfinished records, in the format of core/queues/snapshot-format.ts. Empty if the leader epoch is unknown. */
+  /** The unfinished records, in the format of core/queues/snapshot.ts. Empty if the leader epoch is unknown. */
   readonly snapshot: Uint8Array
 }
 

@@ -1,5 +1,8 @@
 // What a standby reports about its consistent point in its heartbeats, and the status that the active controller derives from the last
-// report (ADR 111). The age of the point bounds what a recovery on that standby would lose.
+// report (ADR 111). The age of the point bounds what a recovery on that standby would lose. The CLI and the console explain a status in the
+// same words, which are here too.
+
+import { duration } from '../../base/number-text.ts'
 import { type Infer, integer, nullable, oneOf, struct, text } from '../../base/schema.ts'
 import { nodeIdSchema } from '../id-schemas.ts'
 
@@ -46,4 +49,42 @@ export function unreportedStatus(
   state: StandbyStatus['state'],
 ): StandbyStatus {
   return { nodeId, state, reportAgeMs: null, pointAgeMs: null, obstacle: null }
+}
+
+/** A point older than this is stale. The next point normally takes seconds, so something must be holding it up. */
+export const STANDBY_STALE_MS = 60_000
+
+/** Formats the age of a point. It rounds up and never says "0 ms", because the age is an upper bound of what a recovery would lose. */
+export function pointAgeText(ageMs: number): string {
+  return duration(Math.max(1, Math.ceil(ageMs / 100)) * 100)
+}
+
+/** Says what a recovery on this standby would lose, as far as that is known. */
+export function recoveryLossText({ nodeId, state, reportAgeMs, pointAgeMs }: StandbyStatus): string {
+  if (state === 'not-started')
+    return `Node ${nodeId} has not started yet as a standby of this cluster, so it has no point.`
+  if (reportAgeMs === null)
+    return (
+      `What a recovery on node ${nodeId} would lose is unknown: ` +
+      (state === 'silent' ? 'it is down, cut off or still starting.' : 'it has not reported yet.')
+    )
+  const silence =
+    state === 'silent' && reportAgeMs > 0
+      ? `Node ${nodeId} has been silent for ${duration(reportAgeMs)}. `
+      : ''
+  if (pointAgeMs === null)
+    return silence === ''
+      ? `Node ${nodeId} has no consistent point yet, so a recovery on it could tear transactions.`
+      : `${silence}It had no consistent point then.`
+  const loss = `would lose the last ${pointAgeText(pointAgeMs)}.`
+  return silence === ''
+    ? `A recovery on node ${nodeId} ${loss}`
+    : `${silence}If it still has the point that it last reported, a recovery on it ${loss}`
+}
+
+/** `node 4`, or `nodes 1, 2 and 3`. */
+export function nodesText(nodeIds: readonly number[]): string {
+  return nodeIds.length === 1
+    ? `node ${nodeIds[0]}`
+    : `nodes ${nodeIds.slice(0, -1).join(', ')} and ${nodeIds.at(-1)}`
 }

@@ -10,8 +10,8 @@ import {
   parseServerUrl,
 } from '../../io/net/server-address.ts'
 import { type Listener, toSecureUrl } from '../../io/net/transport.ts'
+import type { ClientListener, ListenerProtocol } from '../../model/broker-addresses.ts'
 import type { NodeId } from '../../model/ids.ts'
-import type { ClientListener, ListenerProtocol } from '../../model/listeners/advertised-listeners.ts'
 import {
   ADVERTISED_HOSTS,
   ADVERTISED_URLS,

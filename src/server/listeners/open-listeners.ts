@@ -9,15 +9,16 @@ import { consoleOriginsOf, parseServerUrl } from '../../io/net/server-address.ts
 import type { ListenerTls } from '../../io/net/tls.ts'
 import type { Listener, ListenerFactory, ListenOptions } from '../../io/net/transport.ts'
 import { KafkaService } from '../../kafka/listener/kafka-service.ts'
-import { VltavaError } from '../../model/errors.ts'
-import type { NodeId } from '../../model/ids.ts'
-import { formatKafkaAddress, type KafkaAddress } from '../../model/kafka-address.ts'
-import { KAFKA_FRAME_MAX_BYTES } from '../../model/limits.ts'
 import {
   addressOnListener,
   type BrokerAddresses,
   type ClientListener,
-} from '../../model/listeners/advertised-listeners.ts'
+  formatKafkaAddress,
+  type KafkaAddress,
+} from '../../model/broker-addresses.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { NodeId } from '../../model/ids.ts'
+import { KAFKA_FRAME_MAX_BYTES } from '../../model/limits.ts'
 import {
   type AdvertisedUrl,
   deriveKafkaHost,

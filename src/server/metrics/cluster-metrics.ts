@@ -8,8 +8,8 @@ import {
   ordinaryBrokers,
   partitionsOf,
 } from '../../core/metadata/cluster-image.ts'
-import { NON_VOTER_STATES } from '../../model/non-voter-states.ts'
 import { PROBLEMS } from '../../model/problems.ts'
+import { NON_VOTER_STATES } from '../../model/quorum-texts.ts'
 import type { StandbyStatus } from '../../model/standby/standby-status.ts'
 import { countWhere } from './hosted-partitions.ts'
 import {

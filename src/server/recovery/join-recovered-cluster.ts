@@ -7,9 +7,9 @@ import type { Random } from '../../base/random.ts'
 import { EMPTY_IMAGE } from '../../core/metadata/cluster-image.ts'
 import type { LocalLog } from '../../core/metadata/recovery/assess-survivor.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { RECOVERY_ID_FORMAT } from '../../model/id-schemas.ts'
 import type { ClusterId, NodeId } from '../../model/ids.ts'
 import { generationOf } from '../../model/recovery.ts'
-import { RECOVERY_ID_FORMAT } from '../../model/recovery-id-schema.ts'
 import { enterRecovery, oldMetadataPathOf } from '../later-recovery.ts'
 import {
   describeLogs,

@@ -38,8 +38,7 @@ import {
   partitionKey,
   type TopicName,
 } from '../../model/ids.ts'
-import { generationOf } from '../../model/recovery.ts'
-import { COPY_EPOCHS_MAX, type LogEnd } from '../../model/standby/copy.ts'
+import { COPY_EPOCHS_MAX, generationOf, type LogEnd } from '../../model/recovery.ts'
 import { newRecoveryId } from './join-recovered-cluster.ts'
 import { type Objection, objectionError } from './objections.ts'
 import { type FindRunningNodes, type OtherNodes, surveyOtherNodes } from './other-nodes.ts'

@@ -8,7 +8,7 @@ import {
   recordsCountOf,
 } from '../../../src/formats/record/batch-format.ts'
 import { forEachBatch } from '../../../src/formats/record/batch-reader.ts'
-import { ERRORS } from '../../../src/model/error-codes.ts'
+import { ERRORS } from '../../../src/model/errors.ts'
 import { UNRESTRICTED } from '../../../src/security/acl/permissions.ts'
 import { type BatchSpec, batchOf, cpu, joined, TOPIC_ID } from '../../io/storage/fixtures.ts'
 import { hostedPartition } from '../hosted-partition.ts'

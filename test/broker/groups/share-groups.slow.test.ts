@@ -13,7 +13,7 @@ import { leaveQueue, queueHeartbeat } from '../../../src/formats/protocol/queues
 import { shareFetch } from '../../../src/formats/protocol/queues/share-fetch.ts'
 import { loadShareState, writeShareState } from '../../../src/formats/protocol/queues/share-peer-apis.ts'
 import { SHARE_SNAPSHOT_MAX_BYTES } from '../../../src/model/limits.ts'
-import { NO_QUEUE_OPTIONS } from '../../../src/model/queues/queue-config.ts'
+import { NO_QUEUE_OPTIONS } from '../../../src/model/queues/queue-policy.ts'
 import { shareStateAt } from '../../../src/model/queues/share-state.ts'
 import { expectRefusal, groupId, Wire, WiredGroup } from './wired-group.ts'
 

@@ -13,7 +13,7 @@ import { commitPositions, fetchPositions } from '../../../src/formats/protocol/g
 import type { Connection } from '../../../src/io/net/connection.ts'
 import { openConnection } from '../../../src/io/net/open-connection.ts'
 import { Router } from '../../../src/io/net/router.ts'
-import { errorNameForCode } from '../../../src/model/error-codes.ts'
+import { errorNameForCode } from '../../../src/model/errors.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 import { SimulatedClock } from '../../../src/testing/simulation/simulated-clock.ts'

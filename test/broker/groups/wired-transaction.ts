@@ -5,7 +5,7 @@ import type {
   TransactionalProducerIdentity,
   TransactionMarker,
   TransactionVersion,
-} from '../../../src/model/transactions/transaction.ts'
+} from '../../../src/model/transactions.ts'
 import { groupId, type WiredGroup } from './wired-group.ts'
 
 export class WiredTransaction {

@@ -7,8 +7,7 @@ import type { IsrProposal, IsrResponse } from '../../../src/core/replication/isr
 import type { alterPartition } from '../../../src/formats/protocol/alter-partition.ts'
 import type { RequestOf, ResponseOf } from '../../../src/formats/protocol/api.ts'
 import { toWireError } from '../../../src/formats/protocol/error-schema.ts'
-import type { ErrorName } from '../../../src/model/error-codes.ts'
-import { VltavaError } from '../../../src/model/errors.ts'
+import { type ErrorName, VltavaError } from '../../../src/model/errors.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { testContext } from '../test-context.ts'
 

@@ -2,7 +2,7 @@
 import type { ConsumerRecord } from '../../../src/client/common/records.ts'
 import { leaveQueue, queueHeartbeat } from '../../../src/formats/protocol/queues/queue-membership.ts'
 import { shareAcknowledge, shareFetch } from '../../../src/formats/protocol/queues/share-fetch.ts'
-import { errorNameForCode } from '../../../src/model/error-codes.ts'
+import { errorNameForCode } from '../../../src/model/errors.ts'
 import type { QueueOptions } from '../../../src/model/queues/queue-policy.ts'
 import type { AcknowledgeType } from '../../../src/model/queues/share-state.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'

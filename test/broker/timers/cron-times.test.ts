@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { cronTimes } from '../../../src/broker/timers/cron-times.ts'
 import { ScheduleCalculator } from '../../../src/broker/timers/schedule-calculator.ts'
 import { intervalTimes, planRun, planUpsert } from '../../../src/core/timers/schedules.ts'
-import { findCronMistake } from '../../../src/model/timers/cron-dialects.ts'
+import { findCronMistake } from '../../../src/model/timers.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 
 /** All times are in UTC, without their year. */

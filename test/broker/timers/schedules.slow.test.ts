@@ -1,7 +1,7 @@
 import { Cron } from 'croner'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { CronInternals } from '../../../src/broker/timers/cron-times.ts'
-import { SCHEDULES_PER_BATCH_MAX } from '../../../src/model/timers/schedule.ts'
+import { SCHEDULES_PER_BATCH_MAX } from '../../../src/model/timers.ts'
 import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
 import { cancel, type TimerInput, timerBatch } from '../../core/timers/timer-batches.ts'
 import { WiredTimers } from './wired-timers.ts'

@@ -8,7 +8,7 @@ import type { AssignedBatchHeaderFields } from '../../../src/formats/record/batc
 import { isControl, isTransactional, producerIdOf } from '../../../src/formats/record/batch-format.ts'
 import { forEachBatch, readRecords } from '../../../src/formats/record/batch-reader.ts'
 import { readMarker } from '../../../src/formats/record/transaction-marker.ts'
-import { errorNameForCode } from '../../../src/model/error-codes.ts'
+import { errorNameForCode } from '../../../src/model/errors.ts'
 import { TIMERS_TOPIC } from '../../../src/model/topic-name.ts'
 import { UNRESTRICTED } from '../../../src/security/acl/permissions.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'

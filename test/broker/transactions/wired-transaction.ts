@@ -7,12 +7,9 @@ import { BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
 import { forEachBatch, visitRecords } from '../../../src/formats/record/batch-reader.ts'
 import { readMarker } from '../../../src/formats/record/transaction-marker.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
-import { errorNameForCode } from '../../../src/model/error-codes.ts'
+import { errorNameForCode } from '../../../src/model/errors.ts'
 import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
-import type {
-  TransactionalProducerIdentity,
-  TransactionVersion,
-} from '../../../src/model/transactions/transaction.ts'
+import type { TransactionalProducerIdentity, TransactionVersion } from '../../../src/model/transactions.ts'
 import { UNRESTRICTED } from '../../../src/security/acl/permissions.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { Stage, servicesOf, type VirtualTopic } from '../../support/stage.ts'

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { rateLimitText } from '../../../src/client/admin/queues/queue-text.ts'
-import { parseRate } from '../../../src/model/queues/rate-limit.ts'
+import { parseRate } from '../../../src/model/queues/queue-policy.ts'
 
 it('a printed rate limit -> is read as the same', () => {
   for (const max of [1, 1_000_000])

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { voteProblems } from '../../../src/client/admin/health/assess-quorum.ts'
-import type { NonVoterState } from '../../../src/model/non-voter-states.ts'
 import { severityOf } from '../../../src/model/problems.ts'
+import type { NonVoterState } from '../../../src/model/quorum-texts.ts'
 
 const ABSENT: readonly NonVoterState[] = ['missing', 'not-started']
 

@@ -8,8 +8,7 @@ import {
 import type { ResponseOf } from '../../../src/formats/protocol/api.ts'
 import type { clusterMetadata } from '../../../src/formats/protocol/cluster-metadata.ts'
 import { wireError } from '../../../src/formats/protocol/error-schema.ts'
-import type { ErrorName } from '../../../src/model/error-codes.ts'
-import { VltavaError } from '../../../src/model/errors.ts'
+import { type ErrorName, VltavaError } from '../../../src/model/errors.ts'
 
 type Answer = ResponseOf<typeof clusterMetadata>
 

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import type { ConsumerOptions } from '../../../src/client/consumer/consumer-options.ts'
 import { wireError } from '../../../src/formats/protocol/error-schema.ts'
-import type { ErrorName } from '../../../src/model/error-codes.ts'
+import type { ErrorName } from '../../../src/model/errors.ts'
 import { NO_SESSION_ANSWER } from '../../formats/protocol/no-session.ts'
 import { expectCleanClose, makeHarness, numbers } from '../harness.ts'
 import { append, fetchBodies, Reading } from './reading.ts'

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import type { Client } from '../../../src/index.ts'
-import { topicProgressGroup } from '../../../src/model/queues/progress-groups.ts'
+import { topicProgressGroup } from '../../../src/model/queues/dead-letter-format.ts'
 import { type Simulation, simulate } from '../../../src/testing/index.ts'
 import { errorOf } from '../../support/promises.ts'
 import { holdTransaction } from '../admin/held-transaction.ts'

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { Client, ProducerRecord } from '../../../src/index.ts'
-import { parseReplayedRecord } from '../../../src/model/queues/dead-letter-format.ts'
-import { topicProgressGroup } from '../../../src/model/queues/progress-groups.ts'
+import { parseReplayedRecord, topicProgressGroup } from '../../../src/model/queues/dead-letter-format.ts'
 import { type Simulation, simulate } from '../../../src/testing/index.ts'
 import { errorOf } from '../../support/promises.ts'
 import { logOfWarnings } from '../groups/stage.ts'

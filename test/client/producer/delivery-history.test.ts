@@ -1,8 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { retryAction } from '../../../src/client/cluster/retry.ts'
 import { DeliveryHistory } from '../../../src/client/producer/producer-batch.ts'
-import { ERRORS, type ErrorName } from '../../../src/model/error-codes.ts'
-import { VltavaError } from '../../../src/model/errors.ts'
+import { ERRORS, type ErrorName, VltavaError } from '../../../src/model/errors.ts'
 
 const TARGET = { topic: 'orders', partition: 3 }
 const NAMES = Object.keys(ERRORS) as ErrorName[]

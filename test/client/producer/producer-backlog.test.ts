@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { ProducerOptions } from '../../../src/client/producer/producer-options.ts'
 import { forEachBatch } from '../../../src/formats/record/batch-reader.ts'
-import type { ErrorName } from '../../../src/model/error-codes.ts'
+import type { ErrorName } from '../../../src/model/errors.ts'
 import { never, producedError } from '../fake-cluster.ts'
 import { expectCleanClose, makeHarness, sendAll } from '../harness.ts'
 

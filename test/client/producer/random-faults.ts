@@ -6,7 +6,7 @@ import type { ProducerOptions } from '../../../src/client/producer/producer-opti
 import type { produce } from '../../../src/formats/protocol/produce.ts'
 import { sequenceOf } from '../../../src/formats/record/batch-sequence.ts'
 import type { Call, HandlerResult } from '../../../src/io/net/router.ts'
-import type { ErrorName } from '../../../src/model/error-codes.ts'
+import type { ErrorName } from '../../../src/model/errors.ts'
 import { never, producedError } from '../fake-cluster.ts'
 import { makeHarness, type Watched, watch } from '../harness.ts'
 

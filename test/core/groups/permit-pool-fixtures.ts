@@ -4,7 +4,8 @@ import type { StoredPermits } from '../../../src/core/groups/group-records.ts'
 import { PermitPool } from '../../../src/core/groups/permit-pool.ts'
 import { HeldPermits } from '../../../src/core/queues/held-permits.ts'
 import type { PartitionKey } from '../../../src/model/ids.ts'
-import type { PermitReport, QueueLimits } from '../../../src/model/queues/permits.ts'
+import type { PermitReport } from '../../../src/model/queues/permits.ts'
+import type { QueueLimits } from '../../../src/model/queues/queue-policy.ts'
 
 export class Coordinator {
   nowMs = 0

@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest'
 import type { GroupRecord } from '../../../src/core/groups/group-records.ts'
 import { decodeRecord, encodeRecord, type RecordBytes } from '../../../src/core/groups/record-format.ts'
-import { partitionForCoordinatorKey } from '../../../src/model/coordinator-partition.ts'
-import { NO_QUEUE_OPTIONS } from '../../../src/model/queues/queue-config.ts'
+import { NO_QUEUE_OPTIONS } from '../../../src/model/queues/queue-policy.ts'
+import { partitionForCoordinatorKey } from '../../../src/model/topic-name.ts'
 import { PROFILE } from './test-group.ts'
 
 const groupId = 'úl'

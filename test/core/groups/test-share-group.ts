@@ -10,12 +10,13 @@ import {
 } from '../../../src/core/metadata/settings/group-configs.ts'
 import type { ComponentSettings } from '../../../src/core/metadata/settings/node-settings.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { NO_QUEUE_OPTIONS, type QueueProtocol } from '../../../src/model/queues/queue-config.ts'
-import type {
-  QueueOptions,
-  QueuePolicy,
-  QueueStart,
-  ResettableOption,
+import {
+  NO_QUEUE_OPTIONS,
+  type QueueOptions,
+  type QueuePolicy,
+  type QueueProtocol,
+  type QueueStart,
+  type ResettableOption,
 } from '../../../src/model/queues/queue-policy.ts'
 import { shareStateAt } from '../../../src/model/queues/share-state.ts'
 import { TestGroup } from './test-group.ts'

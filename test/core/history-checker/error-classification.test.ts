@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { ERRORS, type ErrorName } from '../../../src/model/error-codes.ts'
-import { VltavaError } from '../../../src/model/errors.ts'
+import { ERRORS, type ErrorName, VltavaError } from '../../../src/model/errors.ts'
 import { errorOutcome } from '../../../src/testing/recording/recorded-process.ts'
 
 /** After these, records may have been appended, or may be later. */

@@ -2,9 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { EpochHistory } from '../../../src/core/log/epoch-history.ts'
 import { type BackupLogView, planBackupStep } from '../../../src/core/object-storage/backup-plan.ts'
 import { expiredBackups, msUntilScheduledBackup } from '../../../src/core/object-storage/schedules.ts'
-import { ALL_OFFSETS } from '../../../src/model/object-storage/backup-damage.ts'
 import type { PartitionCut, StablePrefix } from '../../../src/model/object-storage/backup-partition.ts'
-import type { BackupState } from '../../../src/model/object-storage/backup-state.ts'
+import { ALL_OFFSETS, type BackupState } from '../../../src/model/object-storage/backup-state.ts'
 import { emptyRange } from '../../../src/model/object-storage/remote-log.ts'
 
 const range = (startOffset: number, endOffset: number) => ({

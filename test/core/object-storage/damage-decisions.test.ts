@@ -7,14 +7,13 @@ import {
   readingRounds,
 } from '../../../src/core/object-storage/schedules.ts'
 import type { BackupState } from '../../../src/model/object-storage/backup-state.ts'
-import { damageWithin } from '../../../src/model/object-storage/log-damage.ts'
 import {
   OFFSET_RANGES_MAX,
   type OffsetRange,
   subtract,
   unionOf,
 } from '../../../src/model/object-storage/offset-ranges.ts'
-import { emptyRange } from '../../../src/model/object-storage/remote-log.ts'
+import { damageWithin, emptyRange } from '../../../src/model/object-storage/remote-log.ts'
 import { RandomStreams } from '../../../src/testing/process/random-choices.ts'
 
 const span = (startOffset: number, endOffset: number): OffsetRange => ({ startOffset, endOffset })

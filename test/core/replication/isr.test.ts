@@ -10,7 +10,7 @@ import {
   propose,
   type ResponseOutcome,
 } from '../../../src/core/replication/isr.ts'
-import { ERRORS, type ErrorName } from '../../../src/model/error-codes.ts'
+import { ERRORS, type ErrorName } from '../../../src/model/errors.ts'
 
 function proposalOf(change: IsrProposal['change'], ids: readonly number[]): IsrProposal {
   const isr = ids.map((replicaId) => ({ replicaId, brokerEpoch: replicaId * 10 }))

@@ -5,7 +5,7 @@ import {
   PartitionFollower,
   type PartitionFollowerOptions,
 } from '../../../src/core/replication/partition-follower.ts'
-import type { ErrorName } from '../../../src/model/error-codes.ts'
+import type { ErrorName } from '../../../src/model/errors.ts'
 import { MemoryLog } from './memory-log.ts'
 
 /** A log of this many records of epoch 2, all flushed. */

@@ -2,7 +2,7 @@
 
 import { type AssignedBatchHeaderFields, BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
-import { TIMER_HEADERS } from '../../../src/model/timers/timer-headers.ts'
+import { TIMER_HEADERS } from '../../../src/model/timers.ts'
 
 export const cpu = createNodeCpu()
 

@@ -26,7 +26,7 @@ import {
   PARTITIONS_PER_TRANSACTION_MAX,
   TOPICS_PER_TRANSACTION_MAX,
 } from '../../../src/model/limits.ts'
-import type { ProducerIdAndEpoch } from '../../../src/model/transactions/transaction.ts'
+import type { ProducerIdAndEpoch } from '../../../src/model/transactions.ts'
 import { randomElement } from '../../../src/testing/process/random-choices.ts'
 
 const transactionalId = 'billing'

@@ -1,6 +1,6 @@
 // Reads TSDoc comments from their text. The compiler's own parser would take `@scope/name` in an example for a tag.
 import ts from 'typescript'
-import { ERRORS } from '../../../src/model/error-codes.ts'
+import { ERRORS } from '../../../src/model/errors.ts'
 
 export interface DocComment {
   /** Markdown, with each paragraph and each list item on one line. */

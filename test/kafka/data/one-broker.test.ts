@@ -8,7 +8,7 @@ import { initProducerIdApi, produceApi } from '../../../src/formats/kafka-wire/a
 import { compressBatch } from '../../../src/formats/record/batch-compression.ts'
 import { HEADER_BYTES, MAGIC_POSITION, maxTimestampOf } from '../../../src/formats/record/batch-format.ts'
 import { readRecords } from '../../../src/formats/record/batch-reader.ts'
-import { parseKafkaAddress } from '../../../src/model/kafka-address.ts'
+import { parseKafkaAddress } from '../../../src/model/broker-addresses.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import { batchOf, cpu, rawBatch, record, TIME_MS } from '../../formats/record/batches.ts'
 import { KafkaSocket } from '../kafka-socket.ts'

@@ -6,7 +6,7 @@ import { offsetForLeaderEpochApi } from '../../../src/formats/kafka-wire/apis/lo
 import { metadataApi } from '../../../src/formats/kafka-wire/apis/metadata.ts'
 import { produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
 import { shareAcknowledgeApi } from '../../../src/formats/kafka-wire/apis/share-fetch.ts'
-import { parseKafkaAddress } from '../../../src/model/kafka-address.ts'
+import { parseKafkaAddress } from '../../../src/model/broker-addresses.ts'
 import type { NodeServer } from '../../../src/server/node-server.ts'
 import { batchOf, record } from '../../formats/record/batches.ts'
 import { KafkaSocket } from '../kafka-socket.ts'

@@ -8,7 +8,7 @@ import { listOffsetsApi, offsetForLeaderEpochApi } from '../../../src/formats/ka
 import { apiVersionsApi, metadataApi } from '../../../src/formats/kafka-wire/apis/metadata.ts'
 import { produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
 import { encodeRequest } from '../../../src/formats/kafka-wire/codec/frame.ts'
-import { parseKafkaAddress } from '../../../src/model/kafka-address.ts'
+import { parseKafkaAddress } from '../../../src/model/broker-addresses.ts'
 import type { NodeServer } from '../../../src/server/node-server.ts'
 import { ALL_VERSIONS, samplesOf } from '../../formats/kafka-wire/codec/samples.ts'
 import { batchOf, record } from '../../formats/record/batches.ts'

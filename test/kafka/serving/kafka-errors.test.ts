@@ -1,8 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { wireError } from '../../../src/formats/protocol/error-schema.ts'
 import { toKafkaError } from '../../../src/kafka/serving/kafka-errors.ts'
-import { ERRORS, type ErrorName } from '../../../src/model/error-codes.ts'
-import { VltavaError } from '../../../src/model/errors.ts'
+import { ERRORS, type ErrorName, VltavaError } from '../../../src/model/errors.ts'
 
 describe("errors for Kafka's clients", () => {
   it.each([

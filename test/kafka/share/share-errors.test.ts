@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { wireError } from '../../../src/formats/protocol/error-schema.ts'
 import { toFetchError } from '../../../src/kafka/share/share-errors.ts'
-import { ERRORS, type ErrorName } from '../../../src/model/error-codes.ts'
+import { ERRORS, type ErrorName } from '../../../src/model/errors.ts'
 
 /** The codes for which ShareFetchCollector of Kafka 4.4 has a rule. */
 const JAVA_HANDLES = [-1, 2, 3, 6, 9, 29, 56, 74, 75, 78, 100, 103]

@@ -1,7 +1,6 @@
 import { afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
 import { TransactionVerifier } from '../../../src/broker/coordinator-runtime/transaction-verifier.ts'
-import { ERRORS, type ErrorName } from '../../../src/model/error-codes.ts'
-import { VltavaError } from '../../../src/model/errors.ts'
+import { ERRORS, type ErrorName, VltavaError } from '../../../src/model/errors.ts'
 import { HEALTHY_DISK } from '../../../src/testing/simulation/simulated-disk.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { PARTITIONS, VirtualKafka } from './virtual-kafka.ts'

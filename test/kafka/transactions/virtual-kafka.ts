@@ -12,7 +12,7 @@ import { decodeResponse, encodeRequest } from '../../../src/formats/kafka-wire/c
 import type { FrameHandlers, FrameStream } from '../../../src/io/net/frame-stream.ts'
 import { KafkaService } from '../../../src/kafka/listener/kafka-service.ts'
 import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
-import type { TransactionVersion } from '../../../src/model/transactions/transaction.ts'
+import type { TransactionVersion } from '../../../src/model/transactions.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { cpu } from '../../formats/record/batches.ts'
 import { Stage, type VirtualTopic } from '../../support/stage.ts'

@@ -6,10 +6,7 @@ import {
   addPartitionsToTxnApi,
   endTxnApi,
 } from '../../../src/formats/kafka-wire/apis/transactions.ts'
-import type {
-  TransactionalProducerIdentity,
-  TransactionVersion,
-} from '../../../src/model/transactions/transaction.ts'
+import type { TransactionalProducerIdentity, TransactionVersion } from '../../../src/model/transactions.ts'
 import { batchOf, record, utf8 } from '../../formats/record/batches.ts'
 import type { KafkaSocket } from '../kafka-socket.ts'
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
-import { ISOLATION_LEVELS } from '../../../src/model/transactions/transaction.ts'
+import { ISOLATION_LEVELS } from '../../../src/model/transactions.ts'
 import { offsetsOf, randomScript } from '../../broker/scripted-log.ts'
 import { topic } from './scene.ts'
 import { FROM_FILES, playScript, readToEnd } from './transaction-script.ts'

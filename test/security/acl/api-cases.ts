@@ -1,6 +1,6 @@
 // A harmless request for every API that clients may call, and the rights that it needs. A new API needs a case here.
 import type { Operation } from '../../../src/core/security/operations.ts'
-import { NO_QUEUE_OPTIONS } from '../../../src/model/queues/queue-config.ts'
+import { NO_QUEUE_OPTIONS } from '../../../src/model/queues/queue-policy.ts'
 
 export type Need = `${Operation} ${'topic' | 'group' | 'cluster' | 'transactional-id'}`
 export type Case = readonly [api: string, needs: readonly Need[], request: object, minVersion?: number]

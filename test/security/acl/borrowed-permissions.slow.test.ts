@@ -3,8 +3,11 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { WITHOUT_POLICY } from '../../../src/client/admin/queues/stored-options.ts'
 import { type Client, type NewAcl, type ReplayDeadLettersOptions, text } from '../../../src/index.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
-import { deadLetterTopicName, retryTopicName } from '../../../src/model/queues/dead-letter-format.ts'
-import { topicProgressGroup } from '../../../src/model/queues/progress-groups.ts'
+import {
+  deadLetterTopicName,
+  retryTopicName,
+  topicProgressGroup,
+} from '../../../src/model/queues/dead-letter-format.ts'
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
 import { DLQ, letter, recordsOf, sendAll } from '../../client/dead-letters/letters.ts'
 import { withTransactions } from '../../client/transactions/stage.ts'

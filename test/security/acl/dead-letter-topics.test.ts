@@ -4,9 +4,8 @@ import { alterConfigsApi, incrementalAlterConfigsApi } from '../../../src/format
 import { alterConfigs } from '../../../src/formats/protocol/configs.ts'
 import { describeQueue, listQueues, resetQueue } from '../../../src/formats/protocol/queues/queue-admin.ts'
 import { queueHeartbeat } from '../../../src/formats/protocol/queues/queue-membership.ts'
-import { ERRORS } from '../../../src/model/error-codes.ts'
-import { toVltavaError } from '../../../src/model/errors.ts'
-import { NO_QUEUE_OPTIONS } from '../../../src/model/queues/queue-config.ts'
+import { ERRORS, toVltavaError } from '../../../src/model/errors.ts'
+import { NO_QUEUE_OPTIONS } from '../../../src/model/queues/queue-policy.ts'
 import { type Doors, PATIENT, RuledCluster, ruleOf } from './ruled-cluster.ts'
 
 const CONFIG = 'errors.deadletterqueue.topic.name'

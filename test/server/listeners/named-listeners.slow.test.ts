@@ -9,7 +9,7 @@ import { describeClusterApi, metadataApi } from '../../../src/formats/kafka-wire
 import { produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
 import { SUBPROTOCOL } from '../../../src/io/net/transport.ts'
 import { KAFKA_ERRORS } from '../../../src/kafka/serving/kafka-errors.ts'
-import { formatKafkaAddress } from '../../../src/model/kafka-address.ts'
+import { formatKafkaAddress } from '../../../src/model/broker-addresses.ts'
 import type { ConfigSource } from '../../../src/server/config-sources.ts'
 import type { NodeServer } from '../../../src/server/node-server.ts'
 import { batchOf, record } from '../../formats/record/batches.ts'

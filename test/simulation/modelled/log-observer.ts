@@ -6,7 +6,7 @@ import { type RecordView, readBatchHeader, readRecords } from '../../../src/form
 import { readMarker } from '../../../src/formats/record/transaction-marker.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
-import { TRANSACTION_STATES, type TransactionState } from '../../../src/model/transactions/transaction.ts'
+import { TRANSACTION_STATES, type TransactionState } from '../../../src/model/transactions.ts'
 import type { RunningNodeView } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { storedBatches } from '../invariants/latest-records.ts'
 import { demand } from '../invariants/violation.ts'

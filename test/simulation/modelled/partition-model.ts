@@ -1,7 +1,7 @@
 // Every record that a partition ever had below its high watermark, with the outcome of its transaction. The model shares no logic
 // with the broker, and forgets nothing to retention or compaction.
 import type { Offset } from '../../../src/model/ids.ts'
-import type { ProducerIdAndEpoch } from '../../../src/model/transactions/transaction.ts'
+import type { ProducerIdAndEpoch } from '../../../src/model/transactions.ts'
 import { demand } from '../invariants/violation.ts'
 
 export type Outcome = 'open' | 'committed' | 'aborted'

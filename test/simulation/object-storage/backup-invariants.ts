@@ -18,8 +18,11 @@ import { MemoryObjectStore } from '../../../src/io/object-storage/store/memory-s
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { type Offset, partitionKey } from '../../../src/model/ids.ts'
-import { omittedCoordinators, wasUnavailable } from '../../../src/model/object-storage/backup-damage.ts'
-import type { BackupManifest } from '../../../src/model/object-storage/backup-state.ts'
+import {
+  type BackupManifest,
+  omittedCoordinators,
+  wasUnavailable,
+} from '../../../src/model/object-storage/backup-state.ts'
 import type { RemoteRange } from '../../../src/model/object-storage/remote-log.ts'
 import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
 import { demand } from '../invariants/violation.ts'

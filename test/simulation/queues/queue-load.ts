@@ -3,7 +3,7 @@ import { CLOCK_JUMP_THRESHOLD_MS } from '../../../src/core/log/wall-clock-valida
 import type { RecordView } from '../../../src/formats/record/batch-reader.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
-import { TIMER_HEADERS } from '../../../src/model/timers/timer-headers.ts'
+import { TIMER_HEADERS } from '../../../src/model/timers.ts'
 import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
 import { randomElement, randomExponential } from '../../../src/testing/process/random-choices.ts'
 import type { RunningNodeView, SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'

@@ -2,7 +2,7 @@
 // pattern and skip no late run, so a due time may only be left by publishing it.
 
 import type { RecordView } from '../../../src/formats/record/batch-reader.ts'
-import { PUBLISHED_TIMER_HEADERS } from '../../../src/model/timers/timer-headers.ts'
+import { PUBLISHED_TIMER_HEADERS } from '../../../src/model/timers.ts'
 import { demand } from '../invariants/violation.ts'
 import { type ModelRecord, outcomeOf, type PartitionModel } from '../modelled/partition-model.ts'
 

@@ -1,6 +1,6 @@
 // Runs whose jobs expire at once, in a topic that waits for its queues. It checks the rule RETENTION.
 import type { Random } from '../../../src/base/random.ts'
-import { WAIT_FOR_QUEUES } from '../../../src/model/queues/queue-retention.ts'
+import { WAIT_FOR_QUEUES } from '../../../src/model/queues/queue-policy.ts'
 import { randomChance, randomElement, randomIntBetween } from '../../../src/testing/process/random-choices.ts'
 import { demand } from '../invariants/violation.ts'
 import { outcomeOf, type PartitionModel } from '../modelled/partition-model.ts'

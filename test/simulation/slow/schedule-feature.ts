@@ -1,5 +1,5 @@
 // A schedule that is due again before its last run is committed. It must go on, and a service must still be able to replace it.
-import { PUBLISHED_TIMER_HEADERS } from '../../../src/model/timers/timer-headers.ts'
+import { PUBLISHED_TIMER_HEADERS } from '../../../src/model/timers.ts'
 import { demand } from '../invariants/violation.ts'
 import type { SlowApplication } from './slow-application.ts'
 

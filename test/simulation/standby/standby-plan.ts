@@ -1,7 +1,7 @@
 // The plan of a seed with standbys: the two regions, the topics, and what happens after the loss of the first region.
 import type { Random } from '../../../src/base/random.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
-import { WAIT_FOR_QUEUES } from '../../../src/model/queues/queue-retention.ts'
+import { WAIT_FOR_QUEUES } from '../../../src/model/queues/queue-policy.ts'
 import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
 import type { FaultName } from '../../../src/testing/cluster/faults.ts'
 import { randomChance, randomElement } from '../../../src/testing/process/random-choices.ts'

@@ -26,11 +26,11 @@ import { ErasureJournal, TopicOrigins } from '../../../io/object-storage/backups
 import { isRefusal } from '../../../io/object-storage/store/object-store.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { TopicId } from '../../../model/ids.ts'
-import { describeAffected } from '../../../model/object-storage/backup-damage.ts'
 import {
   type BackupManifest,
   type BackupState,
   backupIdOf,
+  describeAffected,
   isUploading,
   newBackupToken,
 } from '../../../model/object-storage/backup-state.ts'

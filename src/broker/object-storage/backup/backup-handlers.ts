@@ -19,10 +19,10 @@ import {
 } from '../../../formats/protocol/object-storage/backup-peer-apis.ts'
 import { BackupCatalog } from '../../../io/object-storage/backups/backup-catalog.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import { describeOmissions } from '../../../model/object-storage/backup-damage.ts'
 import {
   BACKUPS_MAX,
   type BackupState,
+  describeOmissions,
   problemText,
   tokenOfBackupId,
 } from '../../../model/object-storage/backup-state.ts'

@@ -28,15 +28,16 @@ import {
 import { isDamage } from '../../../io/object-storage/log/range-check.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { type LeaderEpoch, type MetadataOffset, type PartitionKey, partitionKey } from '../../../model/ids.ts'
-import { ALL_OFFSETS, summarizeAffected } from '../../../model/object-storage/backup-damage.ts'
 import type { BackupPartition, StablePrefix } from '../../../model/object-storage/backup-partition.ts'
 import {
+  ALL_OFFSETS,
   type BackupChange,
   type BackupManifest,
   type BackupProgress,
   type BackupState,
   newBackupToken,
   problemText,
+  summarizeAffected,
 } from '../../../model/object-storage/backup-state.ts'
 import { emptyRange } from '../../../model/object-storage/remote-log.ts'
 import { isInternalTopicName, TRANSACTIONS_TOPIC } from '../../../model/topic-name.ts'

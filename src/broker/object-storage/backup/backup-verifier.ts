@@ -26,12 +26,13 @@ import type { ObjectStore } from '../../../io/object-storage/store/object-store.
 import { VltavaError } from '../../../model/errors.ts'
 import {
   type AffectedPartition,
+  type BackupManifest,
   describeOmissions,
   omittedCoordinators,
+  problemText,
   summarizeAffected,
   wasUnavailable,
-} from '../../../model/object-storage/backup-damage.ts'
-import { type BackupManifest, problemText } from '../../../model/object-storage/backup-state.ts'
+} from '../../../model/object-storage/backup-state.ts'
 import { describeRanges, type OffsetRange } from '../../../model/object-storage/offset-ranges.ts'
 import { readyStore, type StoreContext } from '../common/store-context.ts'
 

@@ -16,9 +16,8 @@ import {
   partitionKey,
   type TopicPartition,
 } from '../../../model/ids.ts'
-import { untrustedRanges } from '../../../model/object-storage/log-damage.ts'
 import { overlaps } from '../../../model/object-storage/offset-ranges.ts'
-import type { RemoteLog } from '../../../model/object-storage/remote-log.ts'
+import { type RemoteLog, untrustedRanges } from '../../../model/object-storage/remote-log.ts'
 import type { CutPartition } from '../../cut/cluster-cut.ts'
 import { readyStore, type StoreContext } from '../common/store-context.ts'
 

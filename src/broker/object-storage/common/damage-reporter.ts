@@ -12,7 +12,6 @@ import { RangeCheck, type RangeDamage } from '../../../io/object-storage/log/ran
 import type { PartitionLog } from '../../../io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { type Offset, type PartitionKey, partitionKey, type TopicPartition } from '../../../model/ids.ts'
-import { untrustedRanges } from '../../../model/object-storage/log-damage.ts'
 import {
   describeRanges,
   intersection,
@@ -20,6 +19,7 @@ import {
   overlaps,
   subtract,
 } from '../../../model/object-storage/offset-ranges.ts'
+import { untrustedRanges } from '../../../model/object-storage/remote-log.ts'
 import type { DamageReport } from '../../../model/object-storage/store-check.ts'
 import type { BrokerEnvironment } from '../../common/broker-environment.ts'
 import type { FeatureContext } from '../../feature/broker-feature.ts'

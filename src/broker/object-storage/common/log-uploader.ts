@@ -10,7 +10,7 @@ import {
 } from '../../../io/object-storage/log/object-writer.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
-import { UPLOAD_READ_BYTES } from '../../../model/object-storage/upload-limits.ts'
+import { UPLOAD_READ_BYTES } from '../../../model/object-storage/object-limits.ts'
 import type { FeatureContext } from '../../feature/broker-feature.ts'
 import type { Replica } from '../../partition/replica-read.ts'
 

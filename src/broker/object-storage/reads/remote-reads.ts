@@ -15,8 +15,7 @@ import type { PartitionObjects } from '../../../io/object-storage/log/partition-
 import { isDamage } from '../../../io/object-storage/log/range-check.ts'
 import type { TimestampAndOffset } from '../../../io/storage/partition-log/timestamp-lookup.ts'
 import type { ReadRange } from '../../../io/storage/segment/tail-cache.ts'
-import { ERRORS, type ErrorName, errorNameForCode } from '../../../model/error-codes.ts'
-import { VltavaError } from '../../../model/errors.ts'
+import { ERRORS, type ErrorName, errorNameForCode, VltavaError } from '../../../model/errors.ts'
 import { type Offset, type PartitionKey, partitionKey, type TopicPartition } from '../../../model/ids.ts'
 import {
   REMOTE_FAILURES_MAX,
@@ -25,7 +24,7 @@ import {
   REMOTE_WAIT_MAX_MS,
   REMOTE_WAITING_MAX_BYTES,
   REMOTE_WAITS_MAX,
-} from '../../../model/object-storage/read-limits.ts'
+} from '../../../model/object-storage/object-limits.ts'
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
 import { partitionObjectsOf, type RemoteReadContext } from './object-stores.ts'
 

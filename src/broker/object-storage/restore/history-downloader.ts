@@ -21,7 +21,7 @@ import { RELATIVE_OFFSET_MAX } from '../../../io/storage/segment/segment-indexes
 import { VltavaError } from '../../../model/errors.ts'
 import { type Offset, partitionKey, type TopicId } from '../../../model/ids.ts'
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
-import { RESTORE_STEP_ENTRIES_MAX } from '../../../model/object-storage/restore-change.ts'
+import { RESTORE_STEP_ENTRIES_MAX } from '../../../model/object-storage/restore-state.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { StoreContext } from '../common/store-context.ts'
 import { partitionObjectsOf } from '../reads/object-stores.ts'

@@ -24,7 +24,7 @@ import type { Offset, PartitionIndex, TopicId, TopicName } from '../../../model/
 import { hasKeyIndex } from '../../../model/keys.ts'
 import type { BackupPartition } from '../../../model/object-storage/backup-partition.ts'
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
-import type { RestoredTopicPart, RestoreStep } from '../../../model/object-storage/restore-change.ts'
+import type { RestoredTopicPart, RestoreStep } from '../../../model/object-storage/restore-state.ts'
 import { parseCopies } from '../../../model/queues/result-source.ts'
 import { hasWorkerTopicPrefix } from '../../../model/topic-name.ts'
 import type { StoreContext } from '../common/store-context.ts'

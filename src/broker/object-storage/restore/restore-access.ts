@@ -11,8 +11,11 @@ import { isRefusal } from '../../../io/object-storage/store/object-store.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { BackupPartition } from '../../../model/object-storage/backup-partition.ts'
-import type { InPlaceChange, RestoreChange } from '../../../model/object-storage/restore-change.ts'
-import type { RestoreState } from '../../../model/object-storage/restore-state.ts'
+import type {
+  InPlaceChange,
+  RestoreChange,
+  RestoreState,
+} from '../../../model/object-storage/restore-state.ts'
 import type { StoreContext } from '../common/store-context.ts'
 import { restoredBatches } from '../reads/remote-history.ts'
 

@@ -13,8 +13,7 @@ import { mustDownload } from '../../../core/metadata/object-storage/restore-step
 import { reportRestores } from '../../../formats/protocol/object-storage/restore-apis.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
-import type { DiskBudget, RestoreStep } from '../../../model/object-storage/restore-change.ts'
-import type { RestoreState } from '../../../model/object-storage/restore-state.ts'
+import type { DiskBudget, RestoreState, RestoreStep } from '../../../model/object-storage/restore-state.ts'
 import type { StoreContext } from '../common/store-context.ts'
 
 const REPORT_TIMEOUT_MS = 5_000

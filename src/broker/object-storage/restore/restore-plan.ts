@@ -12,9 +12,9 @@ import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
 import {
   RESTORE_STEP_ENTRIES_MAX,
   type RestoredTopicPart,
+  type RestoreState,
   type RestoreStep,
-} from '../../../model/object-storage/restore-change.ts'
-import type { RestoreState } from '../../../model/object-storage/restore-state.ts'
+} from '../../../model/object-storage/restore-state.ts'
 import { toQuotaValueList } from '../../../model/quotas.ts'
 import { isCoordinatorTopic, TIMERS_TOPIC } from '../../../model/topic-name.ts'
 

@@ -16,8 +16,11 @@ import type { JournaledErasure } from '../../../io/object-storage/backups/backup
 import { copyRange } from '../../../io/object-storage/log/object-writer.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { partitionKey } from '../../../model/ids.ts'
-import { RESTORE_STEP_ENTRIES_MAX } from '../../../model/object-storage/restore-change.ts'
-import { isRestoreRunning, type RestoreState } from '../../../model/object-storage/restore-state.ts'
+import {
+  isRestoreRunning,
+  RESTORE_STEP_ENTRIES_MAX,
+  type RestoreState,
+} from '../../../model/object-storage/restore-state.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { StoreContext } from '../common/store-context.ts'
 import { partitionObjectsOf } from '../reads/object-stores.ts'

@@ -28,17 +28,18 @@ import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import { hasKeyIndex, KEY_INDEX } from '../../../model/keys.ts'
 import {
+  type BackupManifest,
   describeAffected,
   describeBackupDamage,
   omittedCoordinators,
   summarizeAffected,
-} from '../../../model/object-storage/backup-damage.ts'
-import type { BackupManifest } from '../../../model/object-storage/backup-state.ts'
-import type { RestoreChange, RestoredTopicPart } from '../../../model/object-storage/restore-change.ts'
+} from '../../../model/object-storage/backup-state.ts'
 import {
   isRestoreRunning,
   PRODUCER_ID_BASE_MAX,
   RESTORE_MESSAGE_MAX_CHARACTERS,
+  type RestoreChange,
+  type RestoredTopicPart,
   type RestoreState,
 } from '../../../model/object-storage/restore-state.ts'
 import { mayBeFailureTopicOf } from '../../../model/queues/dead-letter-format.ts'

@@ -15,8 +15,7 @@ import {
 } from '../../../formats/protocol/object-storage/restore-apis.ts'
 import { forEachBatch } from '../../../formats/record/batch-reader.ts'
 import { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
-import type { ErrorName } from '../../../model/error-codes.ts'
-import { VltavaError } from '../../../model/errors.ts'
+import { type ErrorName, VltavaError } from '../../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../../model/group-names.ts'
 import type { BackupPartition } from '../../../model/object-storage/backup-partition.ts'
 import {
@@ -24,7 +23,7 @@ import {
   RESTORE_MESSAGE_MAX_CHARACTERS,
   type RestoredGroups,
 } from '../../../model/object-storage/restore-state.ts'
-import { deadLetterTopicOf } from '../../../model/queues/queue-config.ts'
+import { deadLetterTopicOf } from '../../../model/queues/queue-policy.ts'
 import { throwIfDenied } from '../../../security/acl/native-policy.ts'
 import { type Permissions, UNRESTRICTED } from '../../../security/acl/permissions.ts'
 import { GROUP_COORDINATOR_TOPIC } from '../../cluster/coordinator-topic.ts'

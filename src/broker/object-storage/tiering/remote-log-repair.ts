@@ -41,8 +41,8 @@ import { listDataObjects, UnindexedObjects } from '../../../io/object-storage/lo
 import { offsetAfter } from '../../../io/storage/segment/tail-cache.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, TopicPartition } from '../../../model/ids.ts'
+import { UPLOAD_READ_BYTES } from '../../../model/object-storage/object-limits.ts'
 import { type OffsetRange, unionOf } from '../../../model/object-storage/offset-ranges.ts'
-import { UPLOAD_READ_BYTES } from '../../../model/object-storage/upload-limits.ts'
 import { KeptObjects } from './garbage-search.ts'
 import type { ElectedLeader, RemoteLogWriter, Replacement, TieringContext } from './remote-log-writer.ts'
 

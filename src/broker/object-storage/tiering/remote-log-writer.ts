@@ -28,10 +28,10 @@ import type { OffsetRange } from '../../../model/object-storage/offset-ranges.ts
 import {
   emptyRange,
   type RemoteLog,
+  type RemoteLogCommit,
   type RemoteRange,
   WRITER_ID_DIGITS,
 } from '../../../model/object-storage/remote-log.ts'
-import type { RemoteLogCommit } from '../../../model/object-storage/remote-log-commit.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { Replica } from '../../partition/replica-read.ts'
 import type { StoreContext } from '../common/store-context.ts'

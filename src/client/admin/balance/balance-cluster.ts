@@ -1,8 +1,10 @@
 // `cluster.balance`, which evens out the replicas and the preferred leaders among the brokers. It reads the cluster's state, has
 // balance-plan.ts plan the moves, and lets a `BalanceRun` carry out the plan. After a failure or an abort, it cancels its moves.
+
 import { electLeaders } from '../../../formats/protocol/elect-leaders.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
+import { partitionName } from '../../../model/ids.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../../model/limits.ts'
 import { type Call, CONTROLLER, fetchMetadata } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
@@ -25,7 +27,6 @@ import {
   listMoves,
   type MoveRound,
   type OngoingReassignment,
-  partitionName,
   startMoves,
   THROTTLE_OPTION,
 } from '../reassign-calls.ts'

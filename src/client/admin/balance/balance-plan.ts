@@ -6,10 +6,10 @@
 
 import { evenOut, type Shares, Tally } from '../../../model/even-shares.ts'
 import type { NodeId } from '../../../model/ids.ts'
+import { partitionName } from '../../../model/ids.ts'
 import { topologyOf } from '../../../model/replica-spread.ts'
 import type { TopicPartition } from '../../common/records.ts'
 import type { StuckPartition } from '../drain-plan.ts'
-import { partitionName } from '../reassign-calls.ts'
 import {
   type BalanceInput,
   type BalancePartition,

@@ -5,12 +5,13 @@
 // changes only the `Layout`, the model from which `admin` plans a balance. Where it can, it keeps the partition within a lane (ADR 119).
 
 import { groupBy } from '../../../base/group-by.ts'
-import { buildRing, lanesOf } from '../../../model/broker-ring.ts'
 import { DiskRoom } from '../../../model/disk-space.ts'
 import type { Tally } from '../../../model/even-shares.ts'
 import {
   bestSpreadGain,
+  buildRing,
   crowding,
+  lanesOf,
   offersChoice,
   type Topology,
   totalCrowding,

@@ -5,8 +5,12 @@ import { plural } from '../../../base/number-text.ts'
 import { printableLine } from '../../../base/printable.ts'
 import { fromReportedProblem } from '../../../formats/protocol/surveys/problems.ts'
 import { compareSeverities, type Finding, severityOf } from '../../../model/problems.ts'
-import type { StandbyStatus } from '../../../model/standby/standby-status.ts'
-import { pointAgeText, recoveryLossText, STANDBY_STALE_MS } from '../../../model/standby/standby-text.ts'
+import {
+  pointAgeText,
+  recoveryLossText,
+  STANDBY_STALE_MS,
+  type StandbyStatus,
+} from '../../../model/standby/standby-status.ts'
 import { DISK_SPACE_ADVICE, INCOMPATIBLE_VERSION_ADVICE, OFFLINE_LOGS_ADVICE } from './conditions.ts'
 import {
   brokerState,

@@ -10,11 +10,12 @@ import {
 import { checkStore } from '../../../formats/protocol/object-storage/damage-apis.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import type { ClusterId, PartitionIndex } from '../../../model/ids.ts'
-import { describeBackupDamage, describeOmissions } from '../../../model/object-storage/backup-damage.ts'
 import {
   BACKUP_NAME_FORMAT,
   type BackupManifest,
   type BackupState,
+  describeBackupDamage,
+  describeOmissions,
   newBackupToken,
 } from '../../../model/object-storage/backup-state.ts'
 import { ANY_BROKER, type Attempt, type Call } from '../../cluster/call.ts'

@@ -10,8 +10,7 @@ import {
   type RestoreReport,
   startRestore,
 } from '../../../formats/protocol/object-storage/restore-apis.ts'
-import type { ErrorName } from '../../../model/error-codes.ts'
-import { toVltavaError, VltavaError } from '../../../model/errors.ts'
+import { type ErrorName, toVltavaError, VltavaError } from '../../../model/errors.ts'
 import type { ClusterId, MetadataOffset } from '../../../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../../model/limits.ts'
 import { newBackupToken } from '../../../model/object-storage/backup-state.ts'

@@ -14,7 +14,7 @@ import {
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../../model/ids.ts'
 import { JOB_PAGE_MAX } from '../../../model/limits.ts'
-import { type JobState, LISTED_JOB_STATES, type ListedJobState } from '../../../model/queues/job-states.ts'
+import { type JobState, LISTED_JOB_STATES, type ListedJobState } from '../../../model/queues/jobs.ts'
 import { type Attempt, type Call, fetchTopic, toLeader } from '../../cluster/call.ts'
 import { fetchOffsets } from '../../cluster/partition-offsets.ts'
 import { requirePartitionExists } from '../../cluster/start-position.ts'

@@ -12,9 +12,8 @@ import {
   SHARE_LOCK_MIN_MS,
   SHARE_RATE_PERIOD_MAX_MS,
 } from '../../../model/limits.ts'
-import { QUEUE_PAUSED_CONFIG, QUEUE_PINNED_CONFIG } from '../../../model/queues/queue-config.ts'
-import { isQueueLimit } from '../../../model/queues/rate-limit.ts'
-import { ISOLATION_LEVELS } from '../../../model/transactions/transaction.ts'
+import { isQueueLimit, QUEUE_PAUSED_CONFIG, QUEUE_PINNED_CONFIG } from '../../../model/queues/queue-policy.ts'
+import { ISOLATION_LEVELS } from '../../../model/transactions.ts'
 import type { Call } from '../../cluster/call.ts'
 import {
   choiceOption,

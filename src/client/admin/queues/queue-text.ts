@@ -1,9 +1,13 @@
 // The words for jobs and their states, and for a queue's order, limits and conflicts, which the CLI, the console and the health check
 // share.
 import { count, plural } from '../../../base/number-text.ts'
-import type { JobState } from '../../../model/queues/job-states.ts'
-import type { QueuePolicy, QueuePolicyConflict, QueueRateLimit } from '../../../model/queues/queue-policy.ts'
-import { burstSuffix } from '../../../model/queues/rate-limit.ts'
+import type { JobState } from '../../../model/queues/jobs.ts'
+import {
+  burstSuffix,
+  type QueuePolicy,
+  type QueuePolicyConflict,
+  type QueueRateLimit,
+} from '../../../model/queues/queue-policy.ts'
 import type { ShareHold } from '../../../model/queues/share-state.ts'
 import type { JobAddress } from './job-calls.ts'
 

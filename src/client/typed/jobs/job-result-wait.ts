@@ -16,9 +16,8 @@ import { checkGroupId } from '../../../model/group-names.ts'
 import { JOB_HEADER } from '../../../model/keys.ts'
 import { REQUESTS_IN_FLIGHT_MAX } from '../../../model/limits.ts'
 import { type DeadLetterInfo, retryTopicName } from '../../../model/queues/dead-letter-format.ts'
-import type { JobState } from '../../../model/queues/job-states.ts'
-import { isUnfinished } from '../../../model/queues/jobs.ts'
-import { PUBLISHED_TIMER_HEADERS } from '../../../model/timers/timer-headers.ts'
+import { isUnfinished, type JobState } from '../../../model/queues/jobs.ts'
+import { PUBLISHED_TIMER_HEADERS } from '../../../model/timers.ts'
 import { attemptWithin, unlessCallEnded } from '../../admin/admin-call.ts'
 import {
   fetchJob,

@@ -3,7 +3,7 @@
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../../model/limits.ts'
 import { deadLetterTopicName, retryTopicName } from '../../../model/queues/dead-letter-format.ts'
-import { WAIT_FOR_QUEUES } from '../../../model/queues/queue-retention.ts'
+import { WAIT_FOR_QUEUES } from '../../../model/queues/queue-policy.ts'
 import { checkTopicName } from '../../../model/topic-name.ts'
 import { startCall } from '../../admin/admin-call.ts'
 import { requestTopicCreation, resolveCreateTopic } from '../../admin/create-topic.ts'

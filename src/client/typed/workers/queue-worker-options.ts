@@ -5,14 +5,14 @@ import { VltavaError } from '../../../model/errors.ts'
 import { checkGroupId } from '../../../model/group-names.ts'
 import { SHARE_DELIVERY_COUNT_MAX, SHARE_LIMIT_MAX, SHARE_PRIORITIES_MAX } from '../../../model/limits.ts'
 import {
+  isQueueLimit,
   type QueueOptions,
   type QueueRateLimit,
   type QueueStart,
   RESETTABLE_OPTIONS,
   type ResettableOption,
 } from '../../../model/queues/queue-policy.ts'
-import { isQueueLimit } from '../../../model/queues/rate-limit.ts'
-import { ISOLATION_LEVELS } from '../../../model/transactions/transaction.ts'
+import { ISOLATION_LEVELS } from '../../../model/transactions.ts'
 import {
   type StoredTopic,
   storedDeadLetter,

@@ -1,7 +1,7 @@
 // The queue worker of `topic.work()` and `client.work()`. It prepares the queue's topics, and runs a QueueConsumer with the typed handler.
 
 import { ASYNC_DISPOSE } from '../../../base/async/dispose.ts'
-import { waitForQueuesCommand, waitsForQueues } from '../../../model/queues/queue-retention.ts'
+import { waitForQueuesCommand, waitsForQueues } from '../../../model/queues/queue-policy.ts'
 import { startCall } from '../../admin/admin-call.ts'
 import { fetchStoredTopics, type StoredTopic } from '../../admin/queues/stored-options.ts'
 import { fetchMetadata } from '../../cluster/call.ts'

@@ -2,13 +2,16 @@
 // administer users and ACLs. Principals without a SCRAM user count for that, since they may authenticate with a certificate or JWT.
 
 import { equalBytes } from '../../../base/bytes.ts'
-import { type AclQuery, aclMatcher, isExact, withCanonicalHost } from '../../../model/acl-filter.ts'
 import {
   type Acl,
+  type AclQuery,
   ANY_PRINCIPAL,
   aclKey,
+  aclMatcher,
   aclValidationError,
   affectsClusterAlter,
+  isExact,
+  withCanonicalHost,
 } from '../../../model/acls.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { ALL_IPV4_BITS, networkBits } from '../../../model/ip-address.ts'

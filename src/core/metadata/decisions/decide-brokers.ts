@@ -1,9 +1,9 @@
 // The life of a broker in the metadata: it registers at each start, is fenced when it seems to be down, and is decommissioned by an
 // operator, who first cordons and then unregisters it. decide-heartbeat.ts unfences a broker, and shuts it down.
+
+import { checkHost, checkRack } from '../../../model/broker-location.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import { checkHost } from '../../../model/host.ts'
 import type { BrokerEpoch, IncarnationId, NodeId } from '../../../model/ids.ts'
-import { checkRack } from '../../../model/rack.ts'
 import type { ExpiredBroker } from '../broker-liveness.ts'
 import {
   type BrokerImage,

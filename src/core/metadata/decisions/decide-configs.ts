@@ -10,7 +10,7 @@ import type { BrokerEpoch, NodeId, TopicName } from '../../../model/ids.ts'
 import { KEY_INDEX } from '../../../model/keys.ts'
 import { GROUPS_WITH_CONFIGS_MAX, PARTITIONS_PER_DEFAULT_CHANGE_MAX } from '../../../model/limits.ts'
 import { emptyRange } from '../../../model/object-storage/remote-log.ts'
-import { QUEUE_PINNED_CONFIG } from '../../../model/queues/queue-config.ts'
+import { QUEUE_PINNED_CONFIG } from '../../../model/queues/queue-policy.ts'
 import { checkExistingTopicName } from '../../../model/topic-name.ts'
 import {
   type ClusterImage,

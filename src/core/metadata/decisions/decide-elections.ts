@@ -6,8 +6,7 @@
 
 import { plural } from '../../../base/number-text.ts'
 import { withOptions } from '../../../base/printable.ts'
-import type { ErrorName } from '../../../model/error-codes.ts'
-import { VltavaError } from '../../../model/errors.ts'
+import { type ErrorName, VltavaError } from '../../../model/errors.ts'
 import {
   type LeaderEpoch,
   type MetadataOffset,

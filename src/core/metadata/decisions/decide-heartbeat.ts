@@ -5,8 +5,9 @@
 // lacks records of another replica, or an unclean start can leave a partition without a leader until the controller has compared the
 // replicas' logs. A *cause* is the reason that is stored with a change.
 
+import { type AdvertisedListeners, isSameListeners } from '../../../model/broker-addresses.ts'
+import { HOST_PATTERN } from '../../../model/broker-location.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import { HOST_PATTERN } from '../../../model/host.ts'
 import {
   type BrokerEpoch,
   type IncarnationId,
@@ -15,8 +16,7 @@ import {
   partitionKey,
   type TopicPartition,
 } from '../../../model/ids.ts'
-import { type AdvertisedListeners, isSameListeners } from '../../../model/listeners/advertised-listeners.ts'
-import type { LogConflict } from '../../../model/log-conflict.ts'
+import type { LogConflict } from '../../../model/unclean-election.ts'
 import {
   type BrokerImage,
   isInIsrOrElr,

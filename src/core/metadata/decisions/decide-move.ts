@@ -16,8 +16,7 @@ import type { NodeId, TopicPartition } from '../../../model/ids.ts'
 import { STANDBYS_MAX, VOTERS_MAX } from '../../../model/limits.ts'
 import { replicaLimit } from '../../../model/replica-spread.ts'
 import { MOVE_WAIT_MAX_CHARACTERS, type MoveProgress } from '../../../model/standby/move-progress.ts'
-import type { StandbyStatus } from '../../../model/standby/standby-status.ts'
-import { pointAgeText, STANDBY_STALE_MS } from '../../../model/standby/standby-text.ts'
+import { pointAgeText, STANDBY_STALE_MS, type StandbyStatus } from '../../../model/standby/standby-status.ts'
 import type { InternalTopicFactors } from '../../../model/topic-replication.ts'
 import {
   type BrokerImage,

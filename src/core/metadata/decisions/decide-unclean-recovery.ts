@@ -10,8 +10,7 @@
 // awaits one while it has no leader although an ELR member could lead.
 import { valuesWhere } from '../../../base/layered-map.ts'
 import { type LeaderEpoch, type NodeId, type Offset, partitionKey } from '../../../model/ids.ts'
-import type { LogConflict } from '../../../model/log-conflict.ts'
-import type { LogReport } from '../../../model/unclean-election.ts'
+import type { LogConflict, LogReport } from '../../../model/unclean-election.ts'
 import {
   type ClusterImage,
   nonObserverReplicas,

@@ -12,7 +12,7 @@
 import { VltavaError } from '../../../model/errors.ts'
 import type { DirectoryId, MetadataOffset, NodeId } from '../../../model/ids.ts'
 import { VOTERS_MAX } from '../../../model/limits.ts'
-import type { NonVoterState } from '../../../model/non-voter-states.ts'
+import type { NonVoterState } from '../../../model/quorum-texts.ts'
 import {
   type ClusterImage,
   hasVote,

@@ -1,7 +1,6 @@
 // The files in this directory implement the controller's commands as pure functions, which read the image and return metadata records and a
 // response (like Kafka's ControllerResult). The records take effect once committed. This file has what they share.
-import type { ErrorName } from '../../../model/error-codes.ts'
-import { VltavaError } from '../../../model/errors.ts'
+import { type ErrorName, VltavaError } from '../../../model/errors.ts'
 import type { DirectoryId, MetadataOffset, NodeId } from '../../../model/ids.ts'
 import type { ClusterImage } from '../cluster-image.ts'
 import { type Cause, DETAIL_MAX_CHARACTERS, type MetadataRecord } from '../metadata-records.ts'

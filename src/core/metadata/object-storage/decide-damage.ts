@@ -6,9 +6,9 @@
 // `lost` ones are those that it could not replace. Deleting the records before `resumeOffset` ends the loss.
 import { unreachable } from '../../../base/assert.ts'
 import type { Offset, TopicPartition } from '../../../model/ids.ts'
-import { type BackupFindings, mergeFindings } from '../../../model/object-storage/backup-damage.ts'
-import { damageWithin, type LogDamage } from '../../../model/object-storage/log-damage.ts'
+import { type BackupFindings, mergeFindings } from '../../../model/object-storage/backup-state.ts'
 import { subtract, unionOf } from '../../../model/object-storage/offset-ranges.ts'
+import { damageWithin, type LogDamage } from '../../../model/object-storage/remote-log.ts'
 import type { DamageReport } from '../../../model/object-storage/store-check.ts'
 import { partitionOf } from '../cluster-image.ts'
 import {

@@ -5,9 +5,9 @@ import type { NodeId } from '../../../model/ids.ts'
 import {
   REMEMBERED_WRITERS_MAX,
   type RemoteLog,
+  type RemoteLogCommit,
   type RemoteRange,
 } from '../../../model/object-storage/remote-log.ts'
-import type { RemoteLogCommit } from '../../../model/object-storage/remote-log-commit.ts'
 import type { PartitionImage, TopicImage } from '../cluster-image.ts'
 import {
   type Decision,

@@ -16,12 +16,12 @@ import {
   type RemoteRange,
   type RemoteSource,
 } from '../../../model/object-storage/remote-log.ts'
-import type { RestoreChange } from '../../../model/object-storage/restore-change.ts'
 import {
   checkNameNotBeingRestored,
   isRestoreRunning,
   PRODUCER_ID_BASE_MAX,
   RESTORES_MAX,
+  type RestoreChange,
   type RestoreState,
   withWarnings,
 } from '../../../model/object-storage/restore-state.ts'

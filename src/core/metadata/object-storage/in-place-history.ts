@@ -6,7 +6,7 @@
 // choice.
 import { VltavaError } from '../../../model/errors.ts'
 import { emptyRange, type RemoteLog } from '../../../model/object-storage/remote-log.ts'
-import type { InPlaceChange } from '../../../model/object-storage/restore-change.ts'
+import type { InPlaceChange } from '../../../model/object-storage/restore-state.ts'
 import { type ClusterImage, type PartitionImage, type TopicImage, topicNamed } from '../cluster-image.ts'
 import {
   type Decision,

@@ -15,9 +15,9 @@ import { type NodeId, partitionKey, type TopicId } from '../../../model/ids.ts'
 import type {
   DiskBudget,
   RestoredTopicPart,
+  RestoreState,
   RestoreStep,
-} from '../../../model/object-storage/restore-change.ts'
-import type { RestoreState } from '../../../model/object-storage/restore-state.ts'
+} from '../../../model/object-storage/restore-state.ts'
 import { quotaKey } from '../../../model/quotas.ts'
 import { isCoordinatorTopic } from '../../../model/topic-name.ts'
 import { type ClusterImage, mayTakeReplicas } from '../cluster-image.ts'

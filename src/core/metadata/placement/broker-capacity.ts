@@ -2,8 +2,7 @@
 // broker a replica checks that here.
 import { tally } from '../../../base/layered-map.ts'
 import { type DiskReport, DiskRoom } from '../../../model/disk-space.ts'
-import type { ErrorName } from '../../../model/error-codes.ts'
-import { VltavaError } from '../../../model/errors.ts'
+import { type ErrorName, VltavaError } from '../../../model/errors.ts'
 import { type Shares, Tally } from '../../../model/even-shares.ts'
 import type { NodeId, TopicPartition } from '../../../model/ids.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../../model/limits.ts'

@@ -4,11 +4,16 @@
 // is one that is no observer, and a cordoned broker is one that gets no new replicas.
 
 import { operand } from '../../../base/printable.ts'
-import { rotated } from '../../../model/broker-ring.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { choose, evenOut, Tally } from '../../../model/even-shares.ts'
 import type { NodeId } from '../../../model/ids.ts'
-import { leastCrowded, replicaLimit, type Topology, topologyOf } from '../../../model/replica-spread.ts'
+import {
+  leastCrowded,
+  replicaLimit,
+  rotated,
+  type Topology,
+  topologyOf,
+} from '../../../model/replica-spread.ts'
 import { isCoordinatorTopic } from '../../../model/topic-name.ts'
 import type { InternalTopicFactors } from '../../../model/topic-replication.ts'
 import {

@@ -8,13 +8,15 @@
 // 6. It shares the fewest of the new partitions with the other replicas. So the load of a broker that fails or leaves goes to many.
 // 7. It is next on the ring of brokers, from a random start. So on equal brokers the result is a round-robin, as in Kafka.
 import type { Random } from '../../../base/random.ts'
-import { buildRing, lanesOf, rotated } from '../../../model/broker-ring.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { choose, evenOut, type Shares, Tally } from '../../../model/even-shares.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import {
+  buildRing,
+  lanesOf,
   leastCrowded,
   replicaLimit,
+  rotated,
   type Topology,
   topologyOf,
   totalCrowding,

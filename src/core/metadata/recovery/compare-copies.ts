@@ -3,8 +3,7 @@
 // that this node has missed. Either can be a reason to refuse. Each recovery of a cluster has the next generation number.
 import { type NodeId, partitionKey } from '../../../model/ids.ts'
 import { type Lineage, lacksPosition, lastPositionOf } from '../../../model/metadata-lineage.ts'
-import { generationOf, type Refusal } from '../../../model/recovery.ts'
-import type { Copy, LogEnd } from '../../../model/standby/copy.ts'
+import { type Copy, generationOf, type LogEnd, type Refusal } from '../../../model/recovery.ts'
 import { TRANSACTIONS_TOPIC } from '../../../model/topic-name.ts'
 import { type ClusterImage, isStandbyNode } from '../cluster-image.ts'
 

@@ -15,14 +15,15 @@ import {
   SHARE_STATE_RANGES_MAX,
 } from '../../../model/limits.ts'
 import {
+  parseRate,
   QUEUE_BACKOFF_MAX_DEFAULT_MS,
   QUEUE_PAUSED_CONFIG,
   QUEUE_PINNED_CONFIG,
   type QueueConfig,
-} from '../../../model/queues/queue-config.ts'
-import type { QueueOptions, QueueRateLimit } from '../../../model/queues/queue-policy.ts'
-import { parseRate } from '../../../model/queues/rate-limit.ts'
-import { ISOLATION_LEVELS } from '../../../model/transactions/transaction.ts'
+  type QueueOptions,
+  type QueueRateLimit,
+} from '../../../model/queues/queue-policy.ts'
+import { ISOLATION_LEVELS } from '../../../model/transactions.ts'
 import {
   allowedValues,
   canonicalValue,

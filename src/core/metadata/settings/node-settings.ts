@@ -4,8 +4,9 @@
 // VLTAVA_ plus the name in upper case, with _ for . and -.
 //
 // A new setting is one row. Its validation, its line in the manual and its field in `ComponentSettings` follow from that.
+
+import { HOST_PATTERN, RACK_PATTERN } from '../../../model/broker-location.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import { HOST_PATTERN } from '../../../model/host.ts'
 import { INT32_MAX } from '../../../model/id-schemas.ts'
 import {
   MEMBERS_PER_GROUP_MAX,
@@ -17,7 +18,6 @@ import {
   SHARE_LOCKS_MAX,
 } from '../../../model/limits.ts'
 import { BACKUPS_MAX } from '../../../model/object-storage/backup-state.ts'
-import { RACK_PATTERN } from '../../../model/rack.ts'
 import { describeAllowedRange, NO_LIMIT } from './config-values.ts'
 import {
   checkedTopicDefault,

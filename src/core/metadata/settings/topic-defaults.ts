@@ -8,7 +8,7 @@ import { INT32_MAX } from '../../../model/id-schemas.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import { hasKeyIndex, KEY_INDEX_COMPACTION_LAG_MIN_MS } from '../../../model/keys.ts'
 import { REPLICAS_MAX } from '../../../model/limits.ts'
-import { waitsForQueues } from '../../../model/queues/queue-retention.ts'
+import { waitsForQueues } from '../../../model/queues/queue-policy.ts'
 import { isCoordinatorTopic } from '../../../model/topic-name.ts'
 import { allowedValues, canonicalValue, type TopicSetting } from './config-values.ts'
 import {

@@ -1,7 +1,6 @@
 // The requests with which consumers and admin clients commit and read a group's offsets at its coordinator, like Kafka's OffsetCommit and
 // OffsetFetch. The released names call a committed offset a position.
 import { boolean, list, nullable, optional, struct, text, withOmittedFallback } from '../../../base/schema.ts'
-import { coordinatorPositionSchema } from '../../../model/coordinator-position.ts'
 import {
   leaderEpochOrNoneSchema,
   offsetSchema,
@@ -13,6 +12,7 @@ import {
   PARTITIONS_PER_GROUP_MAX,
   PARTITIONS_PER_REQUEST_MAX,
 } from '../../../model/limits.ts'
+import { coordinatorPositionSchema } from '../../../model/recovery.ts'
 import { defineApi } from '../api.ts'
 import { errorOrNoneSchema } from '../error-schema.ts'
 import {

@@ -2,11 +2,8 @@
 // leader sends this request to the active controller after it has uploaded objects, or to drop old ones from the remote log.
 import { list, struct } from '../../../base/schema.ts'
 import { metadataOffsetSchema } from '../../../model/id-schemas.ts'
-import {
-  remoteLogCommitSchema,
-  remoteLogVersionSchema,
-} from '../../../model/object-storage/remote-log-commit.ts'
-import { REMOTE_LOG_COMMITS_MAX } from '../../../model/object-storage/upload-limits.ts'
+import { REMOTE_LOG_COMMITS_MAX } from '../../../model/object-storage/object-limits.ts'
+import { remoteLogCommitSchema, remoteLogVersionSchema } from '../../../model/object-storage/remote-log.ts'
 import { defineApi } from '../api.ts'
 import { errorOrNoneSchema } from '../error-schema.ts'
 

@@ -25,9 +25,10 @@ import {
 import { MESSAGE_MAX_BYTES, TOPIC_NAME_MAX_CHARACTERS } from '../../../model/limits.ts'
 import { backupIdSchema } from '../../../model/object-storage/backup-state.ts'
 import { storeUrlSchema } from '../../../model/object-storage/remote-log.ts'
-import { inPlaceChangeSchema, restoreChangeSchema } from '../../../model/object-storage/restore-change.ts'
 import {
+  inPlaceChangeSchema,
   RESTORES_MAX,
+  restoreChangeSchema,
   restoreConfigsSchema,
   restoreIdSchema,
   restoreMessageSchema,

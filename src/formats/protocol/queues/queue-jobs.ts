@@ -24,8 +24,12 @@ import {
   JOB_VALUE_PREVIEW_BYTES,
   SHARE_REASON_MAX_CHARACTERS,
 } from '../../../model/limits.ts'
-import { JOB_STATES, LISTED_JOB_STATES } from '../../../model/queues/job-states.ts'
-import { JOB_STATUS_STATES, SEND_ID_MAX_BYTES } from '../../../model/queues/jobs.ts'
+import {
+  JOB_STATES,
+  JOB_STATUS_STATES,
+  LISTED_JOB_STATES,
+  SEND_ID_MAX_BYTES,
+} from '../../../model/queues/jobs.ts'
 import { defineApi } from '../api.ts'
 import { COORDINATOR_ERRORS, groupIdSchema, memberIdSchema } from '../groups/group-schemas.ts'
 import { countSchema, queueTopicSchema } from './queue-schemas.ts'

@@ -1,9 +1,9 @@
 // The requests with which a worker joins and leaves a queue (a share group) at the group's coordinator. The options that it sends when it
 // joins become the queue's policy: the settings in effect for its topics. The worker gets its records from the partition leaders.
 import { boolean, integer, list, nullable, oneOf, optional, struct, text } from '../../../base/schema.ts'
-import { coordinatorPositionSchema } from '../../../model/coordinator-position.ts'
 import { GROUP_NAME_MAX_CHARACTERS, TOPICS_PER_GROUP_MAX } from '../../../model/limits.ts'
 import { RESETTABLE_OPTIONS } from '../../../model/queues/queue-policy.ts'
+import { coordinatorPositionSchema } from '../../../model/recovery.ts'
 import { defineApi } from '../api.ts'
 import { COORDINATOR_ERRORS, groupIdSchema, memberIdSchema } from '../groups/group-schemas.ts'
 import {

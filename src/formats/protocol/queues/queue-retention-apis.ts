@@ -6,7 +6,6 @@
 // `expect-dead-letters` to the replicas of their partition, which then accept them even on a full disk, from its reserve.
 
 import { boolean, list, nullable, optional, struct } from '../../../base/schema.ts'
-import { epochEntrySchema } from '../../../model/epoch-entry.ts'
 import {
   leaderEpochSchema,
   offsetSchema,
@@ -15,6 +14,7 @@ import {
 } from '../../../model/id-schemas.ts'
 import { KEYS_PER_REQUEST_MAX } from '../../../model/keys.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../../model/limits.ts'
+import { epochEntrySchema } from '../../../model/unclean-election.ts'
 import { defineApi } from '../api.ts'
 import { COORDINATOR_ERRORS, groupIdSchema } from '../groups/group-schemas.ts'
 import { queueTopicSchema } from './queue-schemas.ts'

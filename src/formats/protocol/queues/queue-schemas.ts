@@ -27,7 +27,7 @@ import {
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../../model/limits.ts'
 import { SHARE_HOLD_REASONS, SHARE_PAUSE_REASONS } from '../../../model/queues/share-state.ts'
-import { ISOLATION_LEVELS } from '../../../model/transactions/transaction.ts'
+import { ISOLATION_LEVELS } from '../../../model/transactions.ts'
 import { DETAIL_MAX_CHARACTERS } from '../error-schema.ts'
 
 export const countSchema = integer(0, Number.MAX_SAFE_INTEGER)

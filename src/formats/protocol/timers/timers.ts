@@ -30,7 +30,7 @@ import {
   TIMER_TARGETS_PER_PARTITION_MAX,
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../../model/limits.ts'
-import { CRON_MAX_CHARACTERS, TIME_ZONE_MAX_CHARACTERS } from '../../../model/timers/schedule.ts'
+import { CRON_MAX_CHARACTERS, TIME_ZONE_MAX_CHARACTERS } from '../../../model/timers.ts'
 import { defineApi } from '../api.ts'
 import { CREATE_COORDINATOR_TOPIC_ERRORS, createCoordinatorTopicRequest } from '../coordinator-topic.ts'
 import { DETAIL_MAX_CHARACTERS } from '../error-schema.ts'

@@ -9,7 +9,7 @@ import {
   topicIdSchema,
 } from '../../../model/id-schemas.ts'
 import { PEER_REQUEST_ITEMS_MAX } from '../../../model/limits.ts'
-import type { TransactionVersion } from '../../../model/transactions/transaction.ts'
+import type { TransactionVersion } from '../../../model/transactions.ts'
 import { defineApi } from '../api.ts'
 import { errorOrNoneSchema } from '../error-schema.ts'
 import {

@@ -25,7 +25,7 @@ import {
   TOPIC_NAME_MAX_CHARACTERS,
   TRANSACTIONS_PER_RESPONSE_MAX,
 } from '../../../model/limits.ts'
-import { TRANSACTION_STATES } from '../../../model/transactions/transaction.ts'
+import { TRANSACTION_STATES } from '../../../model/transactions.ts'
 import { defineApi } from '../api.ts'
 import {
   producerEpochSchema,

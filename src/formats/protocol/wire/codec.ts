@@ -1,8 +1,7 @@
 // Encodes and decodes msgpack. Received bytes are checked by structure-scan.ts, decoded by msgpack.ts, then validated by a schema.
 
 import { type Schema, SchemaError, type Wire } from '../../../base/schema.ts'
-import type { ErrorName } from '../../../model/error-codes.ts'
-import { VltavaError } from '../../../model/errors.ts'
+import { type ErrorName, VltavaError } from '../../../model/errors.ts'
 import type { Api } from '../api.ts'
 import { pack, unpack } from './msgpack.ts'
 import { scanStructure } from './structure-scan.ts'

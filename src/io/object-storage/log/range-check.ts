@@ -5,14 +5,13 @@ import { forEachConcurrently } from '../../../base/async/for-each-concurrently.t
 import { type ManifestEntry, type ManifestReference, rootOf } from '../../../core/object-storage/manifest.ts'
 import { damagedObjectError } from '../../../core/object-storage/object-encoding.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import { DAMAGE_PROBLEM_MAX_CHARACTERS } from '../../../model/object-storage/log-damage.ts'
 import {
   intersection,
   type OffsetRange,
   overlaps,
   unionOf,
 } from '../../../model/object-storage/offset-ranges.ts'
-import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
+import { DAMAGE_PROBLEM_MAX_CHARACTERS, type RemoteRange } from '../../../model/object-storage/remote-log.ts'
 import { loadIndexObject, loadManifest, type ReadContext, verifiedChunks } from './partition-objects.ts'
 
 /** How many data objects are checked at once. Each check has one chunk in memory. */

@@ -13,7 +13,7 @@ import {
 import { readMarker } from '../../../formats/record/transaction-marker.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
-import type { TransactionMarker } from '../../../model/transactions/transaction.ts'
+import type { TransactionMarker } from '../../../model/transactions.ts'
 import { isLockName } from '../directory/lock-owner.ts'
 import { firstOffsetOfSavedTail } from '../directory/log-copies.ts'
 import { AtomicFile, type FileDependencies } from '../files/atomic-file.ts'

@@ -26,8 +26,7 @@ import {
   selectRuns,
   UNFINISHED_RUN_SUFFIX,
 } from '../../../core/keys/runs.ts'
-import { ERRORS } from '../../../model/error-codes.ts'
-import { VltavaError } from '../../../model/errors.ts'
+import { ERRORS, VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { fileErrorCodeOf, joinPath, removeIfPresent } from '../files/file-system.ts'
 import type { PartitionLog } from '../partition-log/partition-log.ts'

@@ -25,7 +25,7 @@ import {
 import type { LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../../model/limits.ts'
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
-import type { TransactionVersion } from '../../../model/transactions/transaction.ts'
+import type { TransactionVersion } from '../../../model/transactions.ts'
 import type { ReserveUser } from '../files/disk-health.ts'
 import { storageError } from '../files/file-system.ts'
 import type { LocalLog } from '../segment/local-log.ts'

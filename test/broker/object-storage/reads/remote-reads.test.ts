@@ -21,7 +21,7 @@ import { type PartitionKey, partitionKey } from '../../../../src/model/ids.ts'
 import {
   REMOTE_LOADING_POSITIONS_MAX,
   REMOTE_WAITING_MAX_BYTES,
-} from '../../../../src/model/object-storage/read-limits.ts'
+} from '../../../../src/model/object-storage/object-limits.ts'
 import { emptyRange } from '../../../../src/model/object-storage/remote-log.ts'
 import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
 import { MemoryProcess } from '../../../../src/testing/process/memory-process.ts'

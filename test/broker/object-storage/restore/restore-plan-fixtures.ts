@@ -9,9 +9,9 @@ import { decodeWire, encodeWire } from '../../../../src/formats/protocol/wire/co
 import { emptyRange } from '../../../../src/model/object-storage/remote-log.ts'
 import {
   type RestoreChange,
+  type RestoreState,
   restoreChangeSchema,
-} from '../../../../src/model/object-storage/restore-change.ts'
-import type { RestoreState } from '../../../../src/model/object-storage/restore-state.ts'
+} from '../../../../src/model/object-storage/restore-state.ts'
 import { clusterOf, contextOf, decided, id128 } from '../../../core/metadata/cluster-fixture.ts'
 
 export const RESTORE: RestoreState = {

@@ -7,8 +7,11 @@ import {
 import { decideRemoteLogCommits } from '../../../../src/core/metadata/object-storage/decide-remote-log.ts'
 import { localRetentionOf } from '../../../../src/core/metadata/settings/topic-configs.ts'
 import { checkTopicRules } from '../../../../src/core/metadata/settings/topic-rules.ts'
-import { emptyRange, type RemoteRange } from '../../../../src/model/object-storage/remote-log.ts'
-import type { RemoteLogCommit } from '../../../../src/model/object-storage/remote-log-commit.ts'
+import {
+  emptyRange,
+  type RemoteLogCommit,
+  type RemoteRange,
+} from '../../../../src/model/object-storage/remote-log.ts'
 import {
   apply,
   clusterOf,

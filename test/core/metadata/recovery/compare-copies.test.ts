@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { EMPTY_IMAGE } from '../../../../src/core/metadata/cluster-image.ts'
 import { compareCopy } from '../../../../src/core/metadata/recovery/compare-copies.ts'
-import type { LogEnd } from '../../../../src/model/standby/copy.ts'
+import type { LogEnd } from '../../../../src/model/recovery.ts'
 
 const image = {
   ...EMPTY_IMAGE,

@@ -16,8 +16,7 @@ import {
   snapshotRecordSchema,
 } from '../../../../src/core/metadata/image-snapshot.ts'
 import { decodeWire, encodeWire } from '../../../../src/formats/protocol/wire/codec.ts'
-import type { AclQuery } from '../../../../src/model/acl-filter.ts'
-import type { Acl } from '../../../../src/model/acls.ts'
+import type { Acl, AclQuery } from '../../../../src/model/acls.ts'
 import {
   ACLS_MAX,
   QUOTAS_MAX,

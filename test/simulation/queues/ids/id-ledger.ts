@@ -3,7 +3,7 @@ import type { RecordView } from '../../../../src/formats/record/batch-reader.ts'
 import type { AppendReceipt, JobStatus } from '../../../../src/index.ts'
 import { ID_HEADER } from '../../../../src/model/keys.ts'
 import { isUnfinished } from '../../../../src/model/queues/jobs.ts'
-import { PUBLISHED_TIMER_HEADERS } from '../../../../src/model/timers/timer-headers.ts'
+import { PUBLISHED_TIMER_HEADERS } from '../../../../src/model/timers.ts'
 import { demand } from '../../invariants/violation.ts'
 
 const decoder = new TextDecoder()

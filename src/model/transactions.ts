@@ -1,5 +1,6 @@
-import { VltavaError } from '../errors.ts'
-import { TRANSACTIONAL_ID_MAX_CHARACTERS } from '../limits.ts'
+// The states, ids and markers of transactions, which clients, leaders and coordinators share.
+import { VltavaError } from './errors.ts'
+import { TRANSACTIONAL_ID_MAX_CHARACTERS } from './limits.ts'
 
 /** In the order of Kafka's state ids, which are stored. */
 export const TRANSACTION_STATES = [

@@ -1,6 +1,6 @@
-// Named listeners in the cluster metadata, and the rule that selects a broker's address for a client.
-import { type Infer, list, nullable, struct, text, withOmittedFallback } from '../../base/schema.ts'
-import { ADDRESS_MAX_CHARACTERS, LISTENER_NAME_MAX_CHARACTERS, LISTENERS_MAX } from '../limits.ts'
+// A broker's addresses in the cluster metadata, and the rule that selects one of them for a client.
+import { type Infer, list, nullable, struct, text, withOmittedFallback } from '../base/schema.ts'
+import { ADDRESS_MAX_CHARACTERS, LISTENER_NAME_MAX_CHARACTERS, LISTENERS_MAX } from './limits.ts'
 
 const addressesSchema = list(
   struct({ name: text(LISTENER_NAME_MAX_CHARACTERS), address: text(ADDRESS_MAX_CHARACTERS) }),
@@ -56,4 +56,23 @@ export function isSameListeners(a: AdvertisedListeners | null, b: AdvertisedList
         return name === other.name && address === other.address
       }),
   )
+}
+
+export interface KafkaAddress {
+  /** Without brackets, as Kafka's protocol carries it. */
+  readonly host: string
+  readonly port: number
+}
+
+/** null if the broker has no Kafka listener. */
+export const kafkaAddressSchema = withOmittedFallback(nullable(text(500)), null)
+
+/** The form in the metadata: host:port, with brackets around an IPv6 address. */
+export function formatKafkaAddress({ host, port }: KafkaAddress): string {
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
+}
+
+export function parseKafkaAddress(address: string): KafkaAddress {
+  const colon = address.lastIndexOf(':')
+  return { host: address.slice(0, colon).replace(/^\[|\]$/g, ''), port: Number(address.slice(colon + 1)) }
 }

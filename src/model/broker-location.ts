@@ -1,9 +1,26 @@
-// The name of the machine on which a broker runs: its `broker.host`. Brokers on one host fail together, so the controller spreads the
-// replicas of a partition over hosts, as it does over racks.
-import { optional, text } from '../base/schema.ts'
+// Where a broker runs: its `broker.rack`, and its `broker.host`, the name of its machine. Brokers in one rack or on one host fail together,
+// so the controller spreads the replicas of a partition over both.
+import { nullable, optional, text, withOmittedFallback } from '../base/schema.ts'
 import { VltavaError } from './errors.ts'
 import type { NodeId } from './ids.ts'
-import { HOST_MAX_CHARACTERS } from './limits.ts'
+import { HOST_MAX_CHARACTERS, RACK_MAX_CHARACTERS } from './limits.ts'
+
+/** Valid rack names. ASCII only, because different Unicode strings can look identical. */
+export const RACK_PATTERN = {
+  regex: new RegExp(`^[!-~]([ -~]{0,${RACK_MAX_CHARACTERS - 2}}[!-~])?$`),
+  meaning: `1 to ${RACK_MAX_CHARACTERS} printable ASCII characters without blanks at the ends, such as eu-central-1a`,
+} as const
+
+/** null if the broker has no rack. */
+export const rackSchema = withOmittedFallback(nullable(text(RACK_MAX_CHARACTERS)), null)
+
+export function checkRack(brokerId: NodeId, rack: string | null): void {
+  if (rack === null || RACK_PATTERN.regex.test(rack)) return
+  throw new VltavaError(
+    'INVALID_REQUEST',
+    `The rack of broker ${brokerId} must be ${RACK_PATTERN.meaning}, got ${JSON.stringify(rack)}. Change its broker.rack.`,
+  )
+}
 
 /** Valid host names. ASCII only, because different Unicode strings can look identical. */
 export const HOST_PATTERN = {
