@@ -6,14 +6,12 @@ import type { AnyApi } from '../src/formats/protocol/api.ts'
 /** For each generated file: the modules in src/formats/protocol, and those of their APIs that get a codec. */
 const FILES: Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> = {
   record: { 'produce.ts': ['produce'], 'fetch.ts': ['fetch'] },
-  replica: { 'replica-fetch.ts': ['replicaFetch', 'flushNotification', 'highWatermarkNotification'] },
-  group: { 'groups/positions.ts': ['commitPositions'], 'groups/membership.ts': ['groupHeartbeat'] },
-  queue: {
-    'queues/share-fetch.ts': ['shareFetch', 'shareAcknowledge'],
-  },
-  key: { 'keys/key-apis.ts': ['append', 'getKeys'] },
-  share: { 'queues/share-peer-apis.ts': ['writeShareState'] },
-  cluster: { 'broker-lifecycle.ts': ['brokerHeartbeat'] },
+  replica: { 'peer/replication.ts': ['replicaFetch', 'flushNotification', 'highWatermarkNotification'] },
+  group: { 'groups.ts': ['commitPositions', 'groupHeartbeat'] },
+  queue: { 'queues.ts': ['shareFetch', 'shareAcknowledge'] },
+  key: { 'keys.ts': ['append', 'getKeys'] },
+  share: { 'peer/queues.ts': ['writeShareState'] },
+  cluster: { 'peer/broker-lifecycle.ts': ['brokerHeartbeat'] },
 }
 
 type AnySchema = Schema<unknown>
@@ -97,9 +95,7 @@ class CodecFile {
     return [
       "import type { Infer } from '../../../../base/schema.ts'",
       ...this.#imports,
-      "import type { BodyCodec } from '../body-codec.ts'",
-      "import type { MsgpackReader } from '../msgpack-reader.ts'",
-      "import type { MsgpackWriter } from '../msgpack-writer.ts'",
+      "import type { BodyCodec, MsgpackReader, MsgpackWriter } from '../body-codec.ts'",
       ...[...this.#importedPatterns].map((name) => `import { ${name} } from './patterns.ts'`),
       '',
       ...[...this.#constantNames].map(([value, name]) => `const ${name} = ${value}`),

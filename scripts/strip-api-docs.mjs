@@ -1,6 +1,6 @@
-// Prepares the calls of `defineApi` for bundlers, so that a page downloads only what its client uses:
-// - The fields that only the protocol reference reads are removed, because a bundler cannot drop unused properties.
-// - Each call is marked as pure, together with its arguments, so that an unused API goes with its schemas.
+// Prepares the modules of the protocol for bundlers, so that a page downloads only what its client uses:
+// - The fields of an API that only the protocol reference reads are removed, because a bundler cannot drop unused properties.
+// - The value of each top-level constant is marked as pure, so that a bundler drops the APIs and schemas that a page does not use.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseAst } from 'rolldown/parseAst'
@@ -8,9 +8,9 @@ import { parseAst } from 'rolldown/parseAst'
 const DOC_FIELDS = ['doc', 'errors']
 
 /** @param {string} source */
-function exportsOf(source) {
-  return parseAst(source).body.flatMap(
-    (node) => (node.type === 'ExportNamedDeclaration' && node.declaration) || [],
+function declarationsOf(source) {
+  return parseAst(source).body.flatMap((node) =>
+    node.type === 'ExportNamedDeclaration' ? (node.declaration ?? []) : node,
   )
 }
 
@@ -32,19 +32,34 @@ function withoutFields(source, object, names) {
 
 /** @param {string} source */
 export function withoutApiDocs(source) {
-  const calls = exportsOf(source)
+  const values = declarationsOf(source)
     .flatMap((node) => (node.type === 'VariableDeclaration' ? node.declarations : []))
-    .flatMap(({ init }) => (init?.type === 'CallExpression' ? [init] : []))
-    .filter(({ callee }) => callee.type === 'Identifier' && callee.name === 'defineApi')
+    .flatMap(({ init }) => init ?? [])
   let code = source
-  for (const call of calls.toReversed()) {
-    const [api] = call.arguments
-    if (api?.type !== 'ObjectExpression')
-      throw new Error('The argument of defineApi must be an object literal.')
-    const pureCall = `/* @__PURE__ */ (() => defineApi(${withoutFields(source, api, DOC_FIELDS)}))()`
-    code = code.slice(0, call.start) + pureCall + code.slice(call.end)
+  for (const value of values.toReversed()) {
+    const text = withoutDocFields(source, value)
+    const hasCallOrSpread = /\(|\.\.\./.test(text)
+    if (hasCallOrSpread)
+      code = `${code.slice(0, value.start)}/* @__PURE__ */ (() => (${text}))()${code.slice(value.end)}`
   }
   return code
+}
+
+/**
+ * @param {string} source
+ * @param {import('rolldown/utils').ESTree.Expression} value
+ */
+function withoutDocFields(source, value) {
+  if (
+    value.type !== 'CallExpression' ||
+    value.callee.type !== 'Identifier' ||
+    value.callee.name !== 'defineApi'
+  )
+    return source.slice(value.start, value.end)
+  const [api] = value.arguments
+  if (api?.type !== 'ObjectExpression')
+    throw new Error('The argument of defineApi must be an object literal.')
+  return `defineApi(${withoutFields(source, api, DOC_FIELDS)})`
 }
 
 /** @param {string} directory */
@@ -61,7 +76,7 @@ export function stripApiDocs(directory) {
  */
 export function stripSchemaDocs(path) {
   let code = readFileSync(path, 'utf8')
-  const schemas = exportsOf(code)
+  const schemas = declarationsOf(code)
     .flatMap((node) => (node.type === 'FunctionDeclaration' ? (node.body?.body ?? []) : []))
     .flatMap((node) =>
       node.type === 'ReturnStatement' && node.argument?.type === 'ObjectExpression' ? [node.argument] : [],

@@ -1,6 +1,6 @@
 // Turns successive descriptions of a queue into the points of its charts, and its history into a share of failures. No I/O.
 import type { QueueCounts, QueueDescription, QueuePartition } from '../../src/client/browser.ts'
-import type { GroupHistoryStep } from '../../src/formats/protocol/surveys/group-history.ts'
+import type { GroupHistoryStep } from '../../src/formats/protocol/surveys.ts'
 import { TRAFFIC_HISTORY_STEP_MS } from '../../src/model/limits.ts'
 import { type GroupSurvey, type GroupTimeline, nextGroupTimeline } from '../traffic/group-timeline.ts'
 import { count } from '../ui/format.ts'

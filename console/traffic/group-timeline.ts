@@ -1,5 +1,5 @@
 // Combines a coordinator's history of a group or a queue and the page's own samples into the points of a chart. No I/O.
-import type { GroupHistory, GroupHistoryResponse } from '../../src/formats/protocol/surveys/group-history.ts'
+import type { GroupHistory, GroupHistoryResponse } from '../../src/formats/protocol/surveys.ts'
 import { TRAFFIC_HISTORY_STEP_MS } from '../../src/model/limits.ts'
 import { LIVE_MS, SPAN_MS } from './timeline.ts'
 

@@ -1,5 +1,5 @@
 // Computes throughput rates from the brokers' counters. No I/O.
-import { TRAFFIC_COUNTERS, type Traffic } from '../../src/formats/protocol/surveys/traffic.ts'
+import { TRAFFIC_COUNTERS, type Traffic } from '../../src/formats/protocol/surveys.ts'
 
 interface CounterSample {
   readonly brokerId: number

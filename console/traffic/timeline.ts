@@ -1,6 +1,6 @@
 // Combines the brokers' histories and the page's own samples into the points of a traffic chart. No I/O.
 import type { BrokerResult, BrokerTraffic } from '../../src/client/admin/cluster-summary-admin.ts'
-import { TRAFFIC_COUNTERS, type Traffic } from '../../src/formats/protocol/surveys/traffic.ts'
+import { TRAFFIC_COUNTERS, type Traffic } from '../../src/formats/protocol/surveys.ts'
 import { TRAFFIC_HISTORY_STEP_MS, TRAFFIC_HISTORY_STEPS } from '../../src/model/limits.ts'
 import { ratesBetween } from './rates.ts'
 

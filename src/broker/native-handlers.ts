@@ -2,27 +2,22 @@
 // registers the handlers of its APIs itself.
 
 import type { AnyApi } from '../formats/protocol/api.ts'
+import { addVoter, describeQuorum, describeStandbys, removeVoter } from '../formats/protocol/cluster-admin.ts'
 import { clusterMetadata } from '../formats/protocol/cluster-metadata.ts'
 import { alterConfigs, describeConfigs, listGroupConfigs } from '../formats/protocol/configs.ts'
-import { deleteRecords } from '../formats/protocol/delete-records.ts'
-import { describeReplicas } from '../formats/protocol/describe-replicas.ts'
-import { fetch, read } from '../formats/protocol/fetch.ts'
-import { measureLag } from '../formats/protocol/groups/measure-lag.ts'
-import { listOffsets } from '../formats/protocol/list-offsets.ts'
-import { initProducerId, produce } from '../formats/protocol/produce.ts'
-import { addVoter, describeQuorum, removeVoter } from '../formats/protocol/quorum-admin.ts'
-import { measureLogs } from '../formats/protocol/reassign.ts'
+import { fetch, listOffsets, read } from '../formats/protocol/fetch.ts'
+import { measureLag } from '../formats/protocol/group-admin.ts'
+import { deleteRecords, describeReplicas } from '../formats/protocol/log-admin.ts'
+import { describeLogEnds, measureLogs } from '../formats/protocol/peer/replica-checks.ts'
 import {
   compactionProgress,
   flushNotification,
   highWatermarkNotification,
   replicaFetch,
-} from '../formats/protocol/replica-fetch.ts'
-import { replicaRead } from '../formats/protocol/replica-read.ts'
-import { checkReplay } from '../formats/protocol/security/check-replay.ts'
-import { describePermissions, LISTED_RESOURCES } from '../formats/protocol/security/permissions.ts'
-import { describeStandbys } from '../formats/protocol/standby.ts'
-import { describeLogEnds } from '../formats/protocol/unclean-elections.ts'
+  replicaRead,
+} from '../formats/protocol/peer/replication.ts'
+import { initProducerId, produce } from '../formats/protocol/produce.ts'
+import { checkReplay, describePermissions, LISTED_RESOURCES } from '../formats/protocol/security.ts'
 import type { Connection } from '../io/net/connection.ts'
 import type { Handler } from '../io/net/router.ts'
 import { partitionKey } from '../model/ids.ts'

@@ -1,7 +1,7 @@
 // Cancels one timer for the CLI and the console, and finds out whether that was in time. `producer.cancelTimer` cannot, because it only
 // writes a record.
 import type { RequestOf, ResponseOf } from '../formats/protocol/api.ts'
-import { cancelPendingTimer } from '../formats/protocol/timers/timers.ts'
+import { cancelPendingTimer } from '../formats/protocol/timers.ts'
 import { partitionForKey } from '../formats/record/key-partition.ts'
 import { toVltavaError } from '../model/errors.ts'
 import { TIMERS_TOPIC } from '../model/topic-name.ts'

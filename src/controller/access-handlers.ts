@@ -21,7 +21,7 @@ import {
   describeAcls,
   describeQuotas,
   describeUsers,
-} from '../formats/protocol/security/access-admin.ts'
+} from '../formats/protocol/security.ts'
 import { decodeWire, encodeWire } from '../formats/protocol/wire/codec.ts'
 import { aclMatcher } from '../model/acls.ts'
 import { SECURITY_ENTRIES_PER_PAGE_MAX } from '../model/limits.ts'

@@ -28,22 +28,27 @@ import {
 import { invalidRequest, type MetadataChangeResponse } from '../core/metadata/decisions/decision.ts'
 import { whyMoveWaits } from '../core/metadata/reassignment.ts'
 import { newDeadLetterTopic } from '../core/metadata/settings/group-configs.ts'
-import type { ResponseOf } from '../formats/protocol/api.ts'
-import { cordonBroker, unregisterBroker } from '../formats/protocol/broker-removal.ts'
+import { type ResponseOf, wireErrorOrNone } from '../formats/protocol/api.ts'
+import {
+  changeStandby,
+  cordonBroker,
+  describeStandbys,
+  moveCluster,
+  readMetadataLog,
+  unregisterBroker,
+} from '../formats/protocol/cluster-admin.ts'
 import { alterConfigs } from '../formats/protocol/configs.ts'
-import { electLeaders } from '../formats/protocol/elect-leaders.ts'
-import { wireErrorOrNone } from '../formats/protocol/error-schema.ts'
-import { readMetadataLog } from '../formats/protocol/metadata-log.ts'
+import { electLeaders, electUncleanLeaders, planUncleanElections } from '../formats/protocol/elections.ts'
+import { changeTopic } from '../formats/protocol/peer/metadata-changes.ts'
 import {
   alterPartitionReassignments,
+  alterReplicationFactor,
+  changeReplicaRole,
+  describeReplicationFactor,
   listPartitionReassignments,
   OBSTACLE_MAX_CHARACTERS,
-} from '../formats/protocol/reassign.ts'
-import { changeReplicaRole } from '../formats/protocol/replica-role.ts'
-import { alterReplicationFactor, describeReplicationFactor } from '../formats/protocol/replication-factor.ts'
-import { changeStandby, describeStandbys, moveCluster } from '../formats/protocol/standby.ts'
-import { changeTopic, createPartitions, createTopic, deleteTopic } from '../formats/protocol/topics.ts'
-import { electUncleanLeaders, planUncleanElections } from '../formats/protocol/unclean-elections.ts'
+} from '../formats/protocol/reassignments.ts'
+import { createPartitions, createTopic, deleteTopic } from '../formats/protocol/topics.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { IncarnationId } from '../model/ids.ts'
 import {

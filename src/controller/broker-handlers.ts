@@ -19,26 +19,35 @@ import { decideBindStore, decideClaim } from '../core/metadata/object-storage/de
 import { decideInPlaceChange } from '../core/metadata/object-storage/in-place-history.ts'
 import { checkMetadataVersion } from '../core/metadata/readable-records.ts'
 import type { Snapshot } from '../core/raft/raft-log.ts'
-import { alterPartition } from '../formats/protocol/alter-partition.ts'
-import type { AnyApi, RequestOf, ResponseOf } from '../formats/protocol/api.ts'
+import {
+  type AnyApi,
+  type RequestOf,
+  type ResponseOf,
+  wireError,
+  wireErrorOrNone,
+} from '../formats/protocol/api.ts'
+import { changeBackup } from '../formats/protocol/peer/backups.ts'
 import {
   brokerHeartbeat,
   fetchMetadata,
   fetchSnapshot,
   registerBroker,
-} from '../formats/protocol/broker-lifecycle.ts'
-import { wireError, wireErrorOrNone } from '../formats/protocol/error-schema.ts'
-import { createOffsetsTopic } from '../formats/protocol/groups/group-admin.ts'
-import { reportKeyCheck } from '../formats/protocol/keys/report-key-check.ts'
-import { changeBackup } from '../formats/protocol/object-storage/backup-peer-apis.ts'
-import { commitRemoteLog } from '../formats/protocol/object-storage/commit-remote-log.ts'
-import { reportDamage } from '../formats/protocol/object-storage/damage-apis.ts'
-import { bindObjectStore } from '../formats/protocol/object-storage/object-store.ts'
-import { changeInPlaceHistory, changeRestore } from '../formats/protocol/object-storage/restore-apis.ts'
-import { claimObjectStore } from '../formats/protocol/object-storage/store-ownership.ts'
-import { allocateProducerIds } from '../formats/protocol/produce.ts'
-import { createTimersTopic } from '../formats/protocol/timers/timers.ts'
-import { createTransactionsTopic } from '../formats/protocol/transactions/create-transactions-topic.ts'
+} from '../formats/protocol/peer/broker-lifecycle.ts'
+import { reportKeyCheck } from '../formats/protocol/peer/keys.ts'
+import {
+  allocateProducerIds,
+  alterPartition,
+  createOffsetsTopic,
+  createTimersTopic,
+  createTransactionsTopic,
+} from '../formats/protocol/peer/metadata-changes.ts'
+import {
+  bindObjectStore,
+  claimObjectStore,
+  commitRemoteLog,
+  reportDamage,
+} from '../formats/protocol/peer/object-store.ts'
+import { changeInPlaceHistory, changeRestore } from '../formats/protocol/peer/restores.ts'
 import type { Call } from '../io/net/router.ts'
 import { VltavaError } from '../model/errors.ts'
 import { OFFSETS_TOPIC } from '../model/group-names.ts'

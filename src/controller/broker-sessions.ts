@@ -22,7 +22,7 @@ import {
 import { type BrokerImage, type ClusterImage, ordinaryBrokers } from '../core/metadata/cluster-image.ts'
 import type { IncarnationLiveness } from '../core/metadata/decisions/decide-brokers.ts'
 import { LeaderHandover } from '../core/metadata/decisions/decide-hand-over.ts'
-import { describeReplicas } from '../formats/protocol/describe-replicas.ts'
+import { describeReplicas } from '../formats/protocol/log-admin.ts'
 import type { Connection, PeerIdentity } from '../io/net/connection.ts'
 import type { IncarnationId, MetadataOffset, NodeId } from '../model/ids.ts'
 import type { ControllerTime, StandbyReport } from '../model/standby/standby-status.ts'

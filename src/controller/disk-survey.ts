@@ -11,7 +11,7 @@ import {
 } from '../core/metadata/cluster-image.ts'
 import type { DiskFacts } from '../core/metadata/placement/broker-capacity.ts'
 import { addingReplicas } from '../core/metadata/reassignment.ts'
-import { measureLogs } from '../formats/protocol/reassign.ts'
+import { measureLogs } from '../formats/protocol/peer/replica-checks.ts'
 import type { DiskReport } from '../model/disk-space.ts'
 import { VltavaError } from '../model/errors.ts'
 import { type NodeId, type PartitionKey, partitionKey, type TopicPartition } from '../model/ids.ts'

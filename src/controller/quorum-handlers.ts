@@ -7,14 +7,14 @@ import { decideAddVoter, decideRemoveVoter } from '../core/metadata/decisions/de
 import { type Message, raftMessageSchema } from '../core/raft/messages.ts'
 import type { LeaderTransferResult } from '../core/raft/raft.ts'
 import type { RequestOf, ResponseOf } from '../formats/protocol/api.ts'
-import type { raftMessage } from '../formats/protocol/quorum.ts'
 import {
   addVoter,
   describeQuorum,
   finalizeUpgrade,
   removeVoter,
   transferController,
-} from '../formats/protocol/quorum-admin.ts'
+} from '../formats/protocol/cluster-admin.ts'
+import type { raftMessage } from '../formats/protocol/peer/quorum.ts'
 import type { Call } from '../io/net/router.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { NodeId } from '../model/ids.ts'

@@ -2,7 +2,7 @@
 // message loss, so messages that cannot be sent soon are dropped.
 import type { Timer } from '../base/clock.ts'
 import { type Message, raftMessageSchema } from '../core/raft/messages.ts'
-import { raftMessage } from '../formats/protocol/quorum.ts'
+import { raftMessage } from '../formats/protocol/peer/quorum.ts'
 import { backoffMs } from '../io/net/backoff.ts'
 import type { Connection } from '../io/net/connection.ts'
 import { toVltavaError } from '../model/errors.ts'

@@ -18,11 +18,8 @@ import {
 } from '../core/metadata/decisions/decide-replication-factor.ts'
 import { highestInternalFactors, settledReplicationFactor } from '../core/metadata/replication-factor.ts'
 import type { RequestOf } from '../formats/protocol/api.ts'
-import type { brokerHeartbeat } from '../formats/protocol/broker-lifecycle.ts'
-import type {
-  alterReplicationFactor,
-  describeReplicationFactor,
-} from '../formats/protocol/replication-factor.ts'
+import type { brokerHeartbeat } from '../formats/protocol/peer/broker-lifecycle.ts'
+import type { alterReplicationFactor, describeReplicationFactor } from '../formats/protocol/reassignments.ts'
 import { VltavaError } from '../model/errors.ts'
 import {
   type NodeId,

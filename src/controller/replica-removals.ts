@@ -31,7 +31,7 @@ import {
   findLastCopies,
   type KeptLog,
   verifyReplica,
-} from '../formats/protocol/replica-removal.ts'
+} from '../formats/protocol/peer/replica-checks.ts'
 import type { Connection } from '../io/net/connection.ts'
 import { VltavaError } from '../model/errors.ts'
 import { type NodeId, type PartitionKey, partitionKey, type TopicPartition } from '../model/ids.ts'

@@ -5,7 +5,7 @@ import {
   type StaticDefaultsReport,
 } from '../core/metadata/decisions/decide-configs.ts'
 import type { RequestOf } from '../formats/protocol/api.ts'
-import type { brokerHeartbeat } from '../formats/protocol/broker-lifecycle.ts'
+import type { brokerHeartbeat } from '../formats/protocol/peer/broker-lifecycle.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset, NodeId } from '../model/ids.ts'
 import type { QuorumContext } from './controller.ts'

@@ -31,14 +31,13 @@ import {
 } from '../core/metadata/decisions/decide-unclean-recovery.ts'
 import type { Decision, DecisionContext } from '../core/metadata/decisions/decision.ts'
 import { type BrokerLogReports, type LogSurvey, replicaLogs } from '../core/metadata/replica-logs.ts'
-import type { RequestOf, ResponseOf } from '../formats/protocol/api.ts'
-import type { electLeaders } from '../formats/protocol/elect-leaders.ts'
-import { wireErrorOrNone } from '../formats/protocol/error-schema.ts'
-import {
-  describeLogEnds,
-  type electUncleanLeaders,
-  type planUncleanElections,
-} from '../formats/protocol/unclean-elections.ts'
+import { type RequestOf, type ResponseOf, wireErrorOrNone } from '../formats/protocol/api.ts'
+import type {
+  electLeaders,
+  electUncleanLeaders,
+  planUncleanElections,
+} from '../formats/protocol/elections.ts'
+import { describeLogEnds } from '../formats/protocol/peer/replica-checks.ts'
 import { VltavaError } from '../model/errors.ts'
 import {
   type LeaderEpoch,

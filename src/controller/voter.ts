@@ -13,7 +13,7 @@ import { chooseIdleHeartbeatIntervalMs, RAFT_DEFAULTS, type RaftConfig } from '.
 import { APPEND_ABSOLUTE_MAX_BYTES, ENTRY_ABSOLUTE_MAX_BYTES } from '../core/raft/messages.ts'
 import { RaftNode } from '../core/raft/raft-node.ts'
 import type { AnyApi } from '../formats/protocol/api.ts'
-import { quorumProbe } from '../formats/protocol/quorum.ts'
+import { quorumProbe } from '../formats/protocol/peer/quorum.ts'
 import type { Call, Handler } from '../io/net/router.ts'
 import type { MetadataCheckpoint } from '../io/storage/directory/directory-identity.ts'
 import type { NodeId } from '../model/ids.ts'

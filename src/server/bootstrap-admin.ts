@@ -2,7 +2,7 @@
 
 import type { BrokerNode } from '../broker/broker-node.ts'
 import { makeScramCredential } from '../client/common/auth.ts'
-import { alterUser } from '../formats/protocol/security/access-admin.ts'
+import { alterUser } from '../formats/protocol/security.ts'
 import { VltavaError } from '../model/errors.ts'
 import { SCRAM_MECHANISMS, userNameValidationError } from '../model/users.ts'
 import type { NodeConfig } from './config.ts'

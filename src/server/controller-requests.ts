@@ -5,20 +5,28 @@ import type { BrokerNode } from '../broker/broker-node.ts'
 import { forwardingHandler } from '../broker/native-handlers.ts'
 import type { ControllerNode } from '../controller/controller-node.ts'
 import type { AnyApi, PeerApi } from '../formats/protocol/api.ts'
-import { cordonBroker, unregisterBroker } from '../formats/protocol/broker-removal.ts'
-import { alterConfigs } from '../formats/protocol/configs.ts'
-import { electLeaders } from '../formats/protocol/elect-leaders.ts'
-import { readMetadataLog } from '../formats/protocol/metadata-log.ts'
 import {
   addVoter,
+  changeStandby,
+  cordonBroker,
   describeQuorum,
+  describeStandbys,
   finalizeUpgrade,
+  moveCluster,
+  readMetadataLog,
   removeVoter,
   transferController,
-} from '../formats/protocol/quorum-admin.ts'
-import { alterPartitionReassignments, listPartitionReassignments } from '../formats/protocol/reassign.ts'
-import { changeReplicaRole } from '../formats/protocol/replica-role.ts'
-import { alterReplicationFactor, describeReplicationFactor } from '../formats/protocol/replication-factor.ts'
+  unregisterBroker,
+} from '../formats/protocol/cluster-admin.ts'
+import { alterConfigs } from '../formats/protocol/configs.ts'
+import { electLeaders, electUncleanLeaders, planUncleanElections } from '../formats/protocol/elections.ts'
+import {
+  alterPartitionReassignments,
+  alterReplicationFactor,
+  changeReplicaRole,
+  describeReplicationFactor,
+  listPartitionReassignments,
+} from '../formats/protocol/reassignments.ts'
 import {
   alterQuotas,
   alterUser,
@@ -27,10 +35,8 @@ import {
   describeAcls,
   describeQuotas,
   describeUsers,
-} from '../formats/protocol/security/access-admin.ts'
-import { changeStandby, describeStandbys, moveCluster } from '../formats/protocol/standby.ts'
+} from '../formats/protocol/security.ts'
 import { createPartitions, createTopic, deleteTopic } from '../formats/protocol/topics.ts'
-import { electUncleanLeaders, planUncleanElections } from '../formats/protocol/unclean-elections.ts'
 import type { Handler } from '../io/net/router.ts'
 import { ACTIONS } from '../security/acl/actions.ts'
 import {

@@ -1,7 +1,7 @@
 import { type MetadataRecord, metadataBatchSchema } from '../core/metadata/metadata-records.ts'
 import { recordsForVersion } from '../core/metadata/readable-records.ts'
 import type { ResponseOf } from '../formats/protocol/api.ts'
-import type { readMetadataLog } from '../formats/protocol/metadata-log.ts'
+import type { readMetadataLog } from '../formats/protocol/cluster-admin.ts'
 import { decodeWire, encodeWire } from '../formats/protocol/wire/codec.ts'
 import type { Call } from '../io/net/router.ts'
 import { VltavaError } from '../model/errors.ts'

@@ -1,8 +1,8 @@
 // Controllers that get their votes by themselves, on virtual time. They have no broker role.
 import { describe, expect, it } from 'vitest'
 import { raftMessageSchema } from '../../src/core/raft/messages.ts'
-import { raftMessage } from '../../src/formats/protocol/quorum.ts'
-import { addVoter, removeVoter } from '../../src/formats/protocol/quorum-admin.ts'
+import { addVoter, removeVoter } from '../../src/formats/protocol/cluster-admin.ts'
+import { raftMessage } from '../../src/formats/protocol/peer/quorum.ts'
 import { removeTree } from '../../src/io/storage/files/file-system.ts'
 import type { NodeId } from '../../src/model/ids.ts'
 import { ControllerCluster, runId } from './controller-cluster.ts'

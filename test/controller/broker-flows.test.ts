@@ -5,7 +5,7 @@ import type { Controller, DecideCommand, QuorumContext } from '../../src/control
 import { StaticDefaultsAdopter } from '../../src/controller/static-defaults-adopter.ts'
 import type { Voter } from '../../src/controller/voter.ts'
 import type { ClusterImage } from '../../src/core/metadata/cluster-image.ts'
-import { brokerHeartbeat } from '../../src/formats/protocol/broker-lifecycle.ts'
+import { brokerHeartbeat } from '../../src/formats/protocol/peer/broker-lifecycle.ts'
 import type { NodeId } from '../../src/model/ids.ts'
 import { METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'

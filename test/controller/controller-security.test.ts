@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest'
 import type { Wire } from '../../src/base/schema.ts'
 import { type Message, raftMessageSchema } from '../../src/core/raft/messages.ts'
-import { alterPartition } from '../../src/formats/protocol/alter-partition.ts'
 import type { AnyApi } from '../../src/formats/protocol/api.ts'
 import {
   brokerHeartbeat,
   fetchMetadata,
   registerBroker,
-} from '../../src/formats/protocol/broker-lifecycle.ts'
-import { findController, quorumProbe, raftMessage } from '../../src/formats/protocol/quorum.ts'
+} from '../../src/formats/protocol/peer/broker-lifecycle.ts'
+import { alterPartition } from '../../src/formats/protocol/peer/metadata-changes.ts'
+import { findController, quorumProbe, raftMessage } from '../../src/formats/protocol/peer/quorum.ts'
 import { createTopic } from '../../src/formats/protocol/topics.ts'
 import type { Connection } from '../../src/io/net/connection.ts'
 import { ControllerCluster, codeOf, runId } from './controller-cluster.ts'

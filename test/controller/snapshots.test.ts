@@ -4,7 +4,7 @@ import {
   type SnapshotRecord,
   snapshotRecordSchema,
 } from '../../src/core/metadata/image-snapshot.ts'
-import { fetchSnapshot } from '../../src/formats/protocol/broker-lifecycle.ts'
+import { fetchSnapshot } from '../../src/formats/protocol/peer/broker-lifecycle.ts'
 import { createTopic, deleteTopic } from '../../src/formats/protocol/topics.ts'
 import { decodeWire } from '../../src/formats/protocol/wire/codec.ts'
 import { unpackValues } from '../../src/formats/record/batch-values.ts'

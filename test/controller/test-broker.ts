@@ -1,12 +1,12 @@
 // One run of a broker as the controller sees it: a connection that proved an identity, and the requests of a broker.
 
-import { alterPartition } from '../../src/formats/protocol/alter-partition.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../../src/formats/protocol/api.ts'
 import {
   brokerHeartbeat,
   fetchMetadata,
   registerBroker,
-} from '../../src/formats/protocol/broker-lifecycle.ts'
+} from '../../src/formats/protocol/peer/broker-lifecycle.ts'
+import { alterPartition } from '../../src/formats/protocol/peer/metadata-changes.ts'
 import type { Connection } from '../../src/io/net/connection.ts'
 import type { BrokerEpoch, IncarnationId, NodeId, TopicId } from '../../src/model/ids.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../src/model/limits.ts'

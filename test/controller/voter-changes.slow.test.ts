@@ -6,7 +6,7 @@ import {
   describeQuorum,
   removeVoter,
   transferController,
-} from '../../src/formats/protocol/quorum-admin.ts'
+} from '../../src/formats/protocol/cluster-admin.ts'
 import type { Connection } from '../../src/io/net/connection.ts'
 import type { NodeId } from '../../src/model/ids.ts'
 import { ControllerCluster, codeOf } from './controller-cluster.ts'

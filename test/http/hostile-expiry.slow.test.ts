@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import { createLog } from '../../src/base/logger-adapter.ts'
-import { getKeys } from '../../src/formats/protocol/keys/key-apis.ts'
+import { getKeys } from '../../src/formats/protocol/keys.ts'
 import { bytes, type ProducerRecord, text, VltavaError } from '../../src/index.ts'
 import { range, tap } from '../client/keys/scene.ts'
 import { FEW_INTERNAL_PARTITIONS } from '../scenarios/recovery/operator.ts'

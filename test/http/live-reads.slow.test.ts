@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { Client } from '../../src/client/client.ts'
 import { fetch, read } from '../../src/formats/protocol/fetch.ts'
-import { getKeys } from '../../src/formats/protocol/keys/key-apis.ts'
+import { getKeys } from '../../src/formats/protocol/keys.ts'
 import { range, tap } from '../client/keys/scene.ts'
 import { CLOSE, EventReader, JSON_BODY, playHttp, RECORDS } from './stage.ts'
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { append } from '../../src/formats/protocol/keys/key-apis.ts'
+import { append } from '../../src/formats/protocol/keys.ts'
 import { text } from '../../src/index.ts'
 import { connectionLost, tap } from '../client/keys/scene.ts'
 import { toArray } from '../support/promises.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { getKeys } from '../../src/formats/protocol/keys/key-apis.ts'
+import { getKeys } from '../../src/formats/protocol/keys.ts'
 import { json, text } from '../../src/index.ts'
 import { RandomStreams } from '../../src/testing/process/random-choices.ts'
 import { range, tap } from '../client/keys/scene.ts'

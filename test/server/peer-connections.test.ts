@@ -1,8 +1,8 @@
 // Relays between three nodes in memory: node 1 reaches node 3 through node 2.
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts'
-import { findController } from '../../src/formats/protocol/quorum.ts'
-import { openRelay } from '../../src/formats/protocol/relay.ts'
+import { openRelay } from '../../src/formats/protocol/peer/partial-failures.ts'
+import { findController } from '../../src/formats/protocol/peer/quorum.ts'
 import { MemoryNetwork } from '../../src/io/net/memory-transport.ts'
 import { openConnection } from '../../src/io/net/open-connection.ts'
 import { toVltavaError } from '../../src/model/errors.ts'

@@ -121,21 +121,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ['io/object-storage', ['store', 'node', 'log', 'backups']],
   ['io/net', ['.', 'node', 'web']],
   ['io/platform', ['node', 'web']],
-  [
-    'formats/protocol',
-    [
-      '.',
-      'transactions',
-      'groups',
-      'queues',
-      'timers',
-      'keys',
-      'security',
-      'object-storage',
-      'surveys',
-      'wire',
-    ],
-  ],
+  ['formats/protocol', ['.', 'peer', 'wire']],
   ['core/metadata', ['settings', '.', 'placement', 'decisions', 'object-storage', 'recovery']],
   [
     'io/storage',

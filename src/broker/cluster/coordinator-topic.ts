@@ -3,9 +3,11 @@
 // it.
 
 import type { ClusterImage, TopicImage } from '../../core/metadata/cluster-image.ts'
-import { createOffsetsTopic } from '../../formats/protocol/groups/group-admin.ts'
-import { createTimersTopic } from '../../formats/protocol/timers/timers.ts'
-import { createTransactionsTopic } from '../../formats/protocol/transactions/create-transactions-topic.ts'
+import {
+  createOffsetsTopic,
+  createTimersTopic,
+  createTransactionsTopic,
+} from '../../formats/protocol/peer/metadata-changes.ts'
 import { type ErrorName, VltavaError } from '../../model/errors.ts'
 import { checkGroupId, OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { LeaderEpoch, NodeId, TopicName, TopicPartition } from '../../model/ids.ts'

@@ -2,7 +2,7 @@
 // brokers respond. Heartbeats report the result to the controller, which can move a leadership to a better-connected broker.
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { isBrokerUnfenced } from '../../core/metadata/cluster-image.ts'
-import { describeReplicas } from '../../formats/protocol/describe-replicas.ts'
+import { describeReplicas } from '../../formats/protocol/log-admin.ts'
 import { type ErrorName, toVltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { BrokerContext } from './broker-context.ts'

@@ -9,7 +9,7 @@ import {
   snapshotRecordSchema,
 } from '../../core/metadata/image-snapshot.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
-import { type fetchMetadata, fetchSnapshot } from '../../formats/protocol/broker-lifecycle.ts'
+import { type fetchMetadata, fetchSnapshot } from '../../formats/protocol/peer/broker-lifecycle.ts'
 import { decodeWire } from '../../formats/protocol/wire/codec.ts'
 import { unpackValues } from '../../formats/record/batch-values.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -1,5 +1,5 @@
 import { AssertionError } from '../../base/assert.ts'
-import { toWireError, type WireError, wireError } from '../../formats/protocol/error-schema.ts'
+import { toWireError, type WireError, wireError } from '../../formats/protocol/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 
 /**

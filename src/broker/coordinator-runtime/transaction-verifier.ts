@@ -1,9 +1,8 @@
 // Before a transaction's first write to a partition, the partition's leader has the transaction coordinator confirm that the partition is
 // part of the transaction, or add it (KIP-890). This file sends those requests, batched for each coordinator.
 
-import type { RequestOf } from '../../formats/protocol/api.ts'
-import { fromWireError, type WireError } from '../../formats/protocol/error-schema.ts'
-import { verifyTransactions } from '../../formats/protocol/transactions/peer-apis.ts'
+import { fromWireError, type RequestOf, type WireError } from '../../formats/protocol/api.ts'
+import { verifyTransactions } from '../../formats/protocol/peer/transactions.ts'
 import { type ErrorName, VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'

@@ -19,7 +19,7 @@ import {
   MARKER_LEASE_MAX_MS,
   MARKER_LONG_LEASE_MAX_MS,
   releaseMarkers,
-} from '../../formats/protocol/object-storage/backup-peer-apis.ts'
+} from '../../formats/protocol/peer/backups.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import {

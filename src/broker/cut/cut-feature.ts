@@ -11,7 +11,7 @@ import {
   holdMarkers,
   MARKER_LEASE_MAX_MS,
   releaseMarkers,
-} from '../../formats/protocol/object-storage/backup-peer-apis.ts'
+} from '../../formats/protocol/peer/backups.ts'
 import type { RequestOptions } from '../../io/net/connection.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type LeaderEpoch, partitionKey, type TopicPartition } from '../../model/ids.ts'

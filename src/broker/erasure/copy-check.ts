@@ -12,7 +12,7 @@
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { hostsPartition, type TopicImage } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import type { checkErasedCopies, checkInternalTopics } from '../../formats/protocol/keys/erasure-apis.ts'
+import type { checkErasedCopies, checkInternalTopics } from '../../formats/protocol/peer/erasure.ts'
 import { type RecordView, readRecords } from '../../formats/record/batch-reader.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import { findStrayCopy } from '../../io/storage/directory/topic-directories.ts'

@@ -12,16 +12,14 @@ import {
   type PartitionImage,
   partitionOf,
 } from '../../core/metadata/cluster-image.ts'
-import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import { fromWireError, type RequestOf, type ResponseOf } from '../../formats/protocol/api.ts'
+import { describeErasure, PENDING_ERASURES_MAX } from '../../formats/protocol/erasure.ts'
 import {
   checkErasedCopies,
   checkErasure,
   checkInternalTopics,
-  describeErasure,
-  PENDING_ERASURES_MAX,
   removeErasedCopies,
-} from '../../formats/protocol/keys/erasure-apis.ts'
+} from '../../formats/protocol/peer/erasure.ts'
 import { findStrayCopy } from '../../io/storage/directory/topic-directories.ts'
 import { JOURNAL_FILE } from '../../io/storage/journal/journal-file.ts'
 import { type ErasureMarker, readErasureMarker } from '../../io/storage/keys/indexed-records.ts'

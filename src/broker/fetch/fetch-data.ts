@@ -3,7 +3,7 @@
 
 import { totalBytes } from '../../base/bytes.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
-import type { replicaFetch } from '../../formats/protocol/replica-fetch.ts'
+import type { replicaFetch } from '../../formats/protocol/peer/replication.ts'
 import { batchSizeOf, isControl, recordsCountOf } from '../../formats/record/batch-format.ts'
 import type { SendPush } from '../../io/net/router.ts'
 import type { Offset, TopicPartition } from '../../model/ids.ts'

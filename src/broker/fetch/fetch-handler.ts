@@ -17,7 +17,7 @@
 
 import { totalBytes } from '../../base/bytes.ts'
 import { pendingUpdates, type SessionPartition } from '../../core/replication/fetch-session.ts'
-import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
+import { needsNewFetchOffset } from '../../formats/protocol/fetch-session-reader.ts'
 import type { PendingResponse } from '../../io/net/pending-response.ts'
 import type { SendPush } from '../../io/net/router.ts'
 import type { ReadBuffers } from '../../io/storage/segment/read-buffers.ts'

@@ -15,7 +15,7 @@ import {
   type flushNotification,
   highWatermarkNotification,
   type replicaFetch,
-} from '../../formats/protocol/replica-fetch.ts'
+} from '../../formats/protocol/peer/replication.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import type { PendingResponse } from '../../io/net/pending-response.ts'
 import { offsetAfter } from '../../io/storage/segment/tail-cache.ts'

@@ -8,7 +8,7 @@
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { ReceiveBuffers } from '../../base/receive-buffers.ts'
-import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
+import { needsNewFetchOffset } from '../../formats/protocol/fetch-session-reader.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
 import {
   buildFetchState,

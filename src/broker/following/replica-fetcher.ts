@@ -14,14 +14,17 @@ import { queueMicrotask } from '../../base/async/microtask.ts'
 import type { Timer } from '../../base/clock.ts'
 import { type ReceiveBuffers, UNPOOLED_BUFFERS } from '../../base/receive-buffers.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
-import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
-import { FetchSessionReader, type SessionRequest } from '../../formats/protocol/fetch-session-reader.ts'
+import {
+  FetchSessionReader,
+  needsNewFetchOffset,
+  type SessionRequest,
+} from '../../formats/protocol/fetch-session-reader.ts'
 import {
   flushNotification,
   HIGH_WATERMARK_DELAY_MAX_MS,
   replicaFetch,
   STANDING_WINDOW_MS,
-} from '../../formats/protocol/replica-fetch.ts'
+} from '../../formats/protocol/peer/replication.ts'
 import type { Connection, ReceivedMessage } from '../../io/net/connection.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, NodeId, Offset, PartitionKey } from '../../model/ids.ts'

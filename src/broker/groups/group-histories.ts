@@ -3,7 +3,7 @@
 // history depends on the group's *extent*: its topics, and the number of its partitions. Nothing here has I/O or timers.
 import type { Clock } from '../../base/clock.ts'
 import type { ShareStateWrite } from '../../core/groups/share-states.ts'
-import type { GroupHistory, GroupHistoryStep } from '../../formats/protocol/surveys/group-history.ts'
+import type { GroupHistory, GroupHistoryStep } from '../../formats/protocol/surveys.ts'
 import { type PartitionKey, partitionKey, type TopicName } from '../../model/ids.ts'
 import { LAG_SCAN_PARTITIONS_MAX, TRAFFIC_HISTORY_STEPS } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'

@@ -1,16 +1,18 @@
 // Builds the group coordinator, and serves consumer groups in the native protocol.
 
-import { wireErrorOrNone } from '../../formats/protocol/error-schema.ts'
-import { awaitOffsets, offsetsAwaited } from '../../formats/protocol/groups/await-offsets.ts'
-import { deleteGroup, describeGroup, listGroups } from '../../formats/protocol/groups/group-admin.ts'
+import { wireErrorOrNone } from '../../formats/protocol/api.ts'
+import { deleteGroup, describeGroup, listGroups } from '../../formats/protocol/group-admin.ts'
 import {
+  awaitOffsets,
+  commitPositions,
+  fetchPositions,
   findCoordinator,
   groupChanged,
   groupHeartbeat,
   leaveGroup,
-} from '../../formats/protocol/groups/membership.ts'
-import { commitPositions, fetchPositions } from '../../formats/protocol/groups/positions.ts'
-import { surveyGroupHistory } from '../../formats/protocol/surveys/group-history.ts'
+  offsetsAwaited,
+} from '../../formats/protocol/groups.ts'
+import { surveyGroupHistory } from '../../formats/protocol/surveys.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { isProgressGroup } from '../../model/group-names.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'

@@ -6,8 +6,8 @@
 
 import type { GroupView, ShareGroupView } from '../../core/groups/group-views.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
-import type { measureLag } from '../../formats/protocol/groups/measure-lag.ts'
-import type { GroupHistoryResponse } from '../../formats/protocol/surveys/group-history.ts'
+import type { measureLag } from '../../formats/protocol/group-admin.ts'
+import type { GroupHistoryResponse } from '../../formats/protocol/surveys.ts'
 import {
   type GroupOffset,
   groupOffsets,

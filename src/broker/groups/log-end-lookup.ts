@@ -7,7 +7,7 @@ import { settledWithin } from '../../base/async/settled-within.ts'
 import type { CommitEpoch, EpochReport } from '../../core/groups/committed-offsets.ts'
 import type { LogEnd, LogEndsByPartition, OffsetToCommit } from '../../core/groups/group.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'
-import { listOffsets } from '../../formats/protocol/list-offsets.ts'
+import { listOffsets } from '../../formats/protocol/fetch.ts'
 import {
   type LeaderEpoch,
   type NodeId,

@@ -1,4 +1,4 @@
-import type { AwaitedOffsets } from '../../formats/protocol/groups/await-offsets.ts'
+import type { AwaitedOffsets } from '../../formats/protocol/groups.ts'
 
 /** A protocol-neutral handle for a member's connection. */
 export interface MemberConnection {

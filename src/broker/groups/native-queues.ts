@@ -2,21 +2,15 @@
 // store the state of share partitions.
 
 import type { TaskScope } from '../../base/async/task-scope.ts'
-import type { ResponseOf } from '../../formats/protocol/api.ts'
-import { toWireError } from '../../formats/protocol/error-schema.ts'
+import { type ResponseOf, toWireError } from '../../formats/protocol/api.ts'
 import {
-  deleteQueue,
-  describeQueue,
-  listQueues,
-  resetQueue,
-} from '../../formats/protocol/queues/queue-admin.ts'
-import { leaveQueue, queueHeartbeat } from '../../formats/protocol/queues/queue-membership.ts'
-import { listShareTopics } from '../../formats/protocol/queues/share-group-peer-apis.ts'
-import {
+  listShareTopics,
   loadShareState,
   readShareState,
   writeShareState,
-} from '../../formats/protocol/queues/share-peer-apis.ts'
+} from '../../formats/protocol/peer/queues.ts'
+import { deleteQueue, describeQueue, listQueues, resetQueue } from '../../formats/protocol/queue-admin.ts'
+import { leaveQueue, queueHeartbeat } from '../../formats/protocol/queues.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { retryTopicName } from '../../model/queues/dead-letter-format.ts'

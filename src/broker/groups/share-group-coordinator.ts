@@ -27,7 +27,7 @@ import {
 } from '../../core/groups/share-states.ts'
 import type { ShareCaller } from '../../core/groups/share-topics.ts'
 import { queueConfigOf } from '../../core/metadata/settings/group-configs.ts'
-import { offerPermits, resumeDeadLetters } from '../../formats/protocol/queues/share-peer-apis.ts'
+import { offerPermits, resumeDeadLetters } from '../../formats/protocol/peer/queues.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionOfKey, type TopicId, type TopicName, type TopicPartition } from '../../model/ids.ts'
 import type { QueueConfig, QueuePolicyConflict, QueueProtocol } from '../../model/queues/queue-policy.ts'

@@ -11,7 +11,7 @@ import {
   cancelQueueJobs,
   findJobCopies,
   findJobs,
-} from '../../formats/protocol/queues/queue-jobs.ts'
+} from '../../formats/protocol/queue-jobs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import { partitionKey } from '../../model/ids.ts'

@@ -7,7 +7,7 @@
 import { idHeaderOf, sendIdHeaderOf } from '../../core/keys/index-batches.ts'
 import { ANY_ERASURE, type KeyEntry, type KeyHash, sliceOf } from '../../core/keys/key-entry.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import type { append } from '../../formats/protocol/keys/key-apis.ts'
+import type { append } from '../../formats/protocol/keys.ts'
 import {
   baseOffsetOf,
   baseSequenceOf,

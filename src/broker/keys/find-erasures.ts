@@ -7,9 +7,8 @@
 
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { equalBytes } from '../../base/bytes.ts'
-import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
-import type { findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
+import { fromWireError, type RequestOf, type ResponseOf } from '../../formats/protocol/api.ts'
+import type { findErasures } from '../../formats/protocol/erasure.ts'
 import { readErasureMarker } from '../../io/storage/keys/indexed-records.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import { VltavaError } from '../../model/errors.ts'

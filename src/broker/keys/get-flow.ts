@@ -3,7 +3,7 @@
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import type { getKeys } from '../../formats/protocol/keys/key-apis.ts'
+import type { getKeys } from '../../formats/protocol/keys.ts'
 import { updateCrc } from '../../formats/record/batch-format.ts'
 import type { Connection, OutgoingMessage } from '../../io/net/connection.ts'
 import type { PendingResponse } from '../../io/net/pending-response.ts'

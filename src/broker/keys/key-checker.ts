@@ -8,7 +8,7 @@ import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { valuesWhere } from '../../base/layered-map.ts'
 import { findMisplacedKey } from '../../core/keys/index-batches.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
-import { reportKeyCheck } from '../../formats/protocol/keys/report-key-check.ts'
+import { reportKeyCheck } from '../../formats/protocol/peer/keys.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type MetadataOffset, type Offset, partitionKey } from '../../model/ids.ts'
 import {

@@ -1,7 +1,7 @@
 // The context, limits, checks and errors that the handlers of requests by key share, such as `append`, which writes with a condition or an
 // id, and `get-keys`, which reads the latest records of keys. They look keys up in the key index.
 
-import type { WireError } from '../../formats/protocol/error-schema.ts'
+import type { WireError } from '../../formats/protocol/api.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { KeyIndexes } from '../../io/storage/keys/key-indexes.ts'
 import { VltavaError } from '../../model/errors.ts'

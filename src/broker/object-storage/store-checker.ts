@@ -9,7 +9,7 @@ import { type ClusterImage, isChoreBroker, partitionOf } from '../../core/metada
 import { partitionDirectory } from '../../core/object-storage/object-names.ts'
 import { isReadInPass, msUntilCheck, readingRounds } from '../../core/object-storage/schedules.ts'
 import { UploadPacer } from '../../core/object-storage/tiering.ts'
-import { checkStore } from '../../formats/protocol/object-storage/damage-apis.ts'
+import { checkStore } from '../../formats/protocol/object-store.ts'
 import { BackupCatalog } from '../../io/object-storage/backups/backup-catalog.ts'
 import type { BackupContents } from '../../io/object-storage/backups/backup-format.ts'
 import { PartitionObjects } from '../../io/object-storage/log/partition-objects.ts'

@@ -6,7 +6,7 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import { RUNNING_TIME_TICK_MS, RunningTime } from '../../base/running-time.ts'
 import { untilNextTickMs } from '../../base/ticks.ts'
 import type { FollowerHealth } from '../../core/replication/isr.ts'
-import { highWatermarkNotification } from '../../formats/protocol/replica-fetch.ts'
+import { highWatermarkNotification } from '../../formats/protocol/peer/replication.ts'
 import {
   type LeaderEpoch,
   type NodeId,

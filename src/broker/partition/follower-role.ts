@@ -15,10 +15,8 @@ import {
   type FollowerAction,
   PartitionFollower,
 } from '../../core/replication/partition-follower.ts'
-import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
-import type { replicaFetch } from '../../formats/protocol/replica-fetch.ts'
-import { replicaRead } from '../../formats/protocol/replica-read.ts'
+import { fromWireError, type RequestOf, type ResponseOf } from '../../formats/protocol/api.ts'
+import { type replicaFetch, replicaRead } from '../../formats/protocol/peer/replication.ts'
 import { baseOffsetOf, crcOf, HEADER_BYTES, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { validateBatches } from '../../formats/record/batch-validation.ts'
 import { clipLeadingEmptyBatch } from '../../formats/record/empty-batch.ts'

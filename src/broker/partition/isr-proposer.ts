@@ -4,8 +4,8 @@
 // fsynced all committed records.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { IsrProposal, IsrResponse } from '../../core/replication/isr.ts'
-import { alterPartition } from '../../formats/protocol/alter-partition.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import { fromWireError } from '../../formats/protocol/api.ts'
+import { alterPartition } from '../../formats/protocol/peer/metadata-changes.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'

@@ -9,7 +9,7 @@
 import { totalBytes } from '../../base/bytes.ts'
 import type { ShareAcknowledgement } from '../../core/queues/deliveries.ts'
 import { lengthOf } from '../../core/queues/record-ranges.ts'
-import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
+import type { CancelledJobs } from '../../formats/protocol/queues.ts'
 import type { PendingResponse } from '../../io/net/pending-response.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { PartitionMap, partitionKey, type TopicPartition } from '../../model/ids.ts'

@@ -7,12 +7,15 @@
 import { totalBytes } from '../../base/bytes.ts'
 import { lengthOf } from '../../core/queues/record-ranges.ts'
 import type { SharePartitionState } from '../../core/queues/share-partition.ts'
-import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import { toWireError, type WireError } from '../../formats/protocol/error-schema.ts'
-import { jobsCancelled } from '../../formats/protocol/queues/jobs-cancelled.ts'
-import { describeQueueJob, listQueueJobs, retryQueueJobs } from '../../formats/protocol/queues/queue-jobs.ts'
-import { closeShareSession, shareAcknowledge, shareFetch } from '../../formats/protocol/queues/share-fetch.ts'
-import { describeSharePartitions, resumeDeadLetters } from '../../formats/protocol/queues/share-peer-apis.ts'
+import { type RequestOf, type ResponseOf, toWireError, type WireError } from '../../formats/protocol/api.ts'
+import { describeSharePartitions, resumeDeadLetters } from '../../formats/protocol/peer/queues.ts'
+import { describeQueueJob, listQueueJobs, retryQueueJobs } from '../../formats/protocol/queue-jobs.ts'
+import {
+  closeShareSession,
+  jobsCancelled,
+  shareAcknowledge,
+  shareFetch,
+} from '../../formats/protocol/queues.ts'
 import type { PendingResponse } from '../../io/net/pending-response.ts'
 import type { Call, HandlerResponse } from '../../io/net/router.ts'
 import { VltavaError } from '../../model/errors.ts'

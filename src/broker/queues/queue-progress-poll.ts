@@ -4,12 +4,12 @@ import { groupBy } from '../../base/group-by.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import { type QueueProgress, slowerQueue } from '../../core/queues/queue-progress.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
-import { findQueues } from '../../formats/protocol/queues/find-queues.ts'
+import { findQueues } from '../../formats/protocol/peer/erasure.ts'
 import {
   findSlowestQueues,
   SLOWEST_QUEUE_EPOCHS_MAX,
   SLOWEST_QUEUE_LOGS_MAX,
-} from '../../formats/protocol/queues/queue-retention-apis.ts'
+} from '../../formats/protocol/peer/queues.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { NodeId, Offset } from '../../model/ids.ts'

@@ -8,9 +8,8 @@
 // - `findQueues`: a leader asks a coordinator for the queues of a topic, to remove the error texts of erased jobs from their states.
 // - `expectDeadLetters`: a replica learns that dead letters or job results are coming, and lets them use the disk's reserved space.
 
-import { findQueues } from '../../formats/protocol/queues/find-queues.ts'
-import { expectDeadLetters, findSlowestQueues } from '../../formats/protocol/queues/queue-retention-apis.ts'
-import { offerPermits } from '../../formats/protocol/queues/share-peer-apis.ts'
+import { findQueues } from '../../formats/protocol/peer/erasure.ts'
+import { expectDeadLetters, findSlowestQueues, offerPermits } from '../../formats/protocol/peer/queues.ts'
 import type { BrokerFeature, FeatureContext } from '../feature/broker-feature.ts'
 import type { ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
 import type { GroupCoordinator } from '../groups/group-coordinator.ts'

@@ -3,7 +3,7 @@
 
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { RecordCounts } from '../../core/queues/share-partition.ts'
-import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
+import type { CancelledJobs } from '../../formats/protocol/queues.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { Offset, TopicPartition } from '../../model/ids.ts'
 import type {

@@ -23,7 +23,7 @@ import {
   SharePartition,
 } from '../../core/queues/share-partition.ts'
 import { decodeShareState, withinLog } from '../../core/queues/snapshot.ts'
-import { DETAIL_MAX_CHARACTERS } from '../../formats/protocol/error-schema.ts'
+import { DETAIL_MAX_CHARACTERS } from '../../formats/protocol/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { SHARE_ORDERED_RECORDS_MAX } from '../../model/limits.ts'

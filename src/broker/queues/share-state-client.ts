@@ -1,9 +1,8 @@
 // A partition's leader delivers the jobs of a queue, but the queue's group coordinator stores their state (the share partition). With this
 // file the leader loads that state, or begins one, and writes its changes. Writes to the same broker share a request.
 
-import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
-import { loadShareState, writeShareState } from '../../formats/protocol/queues/share-peer-apis.ts'
+import { fromWireError, type RequestOf, type ResponseOf } from '../../formats/protocol/api.ts'
+import { loadShareState, writeShareState } from '../../formats/protocol/peer/queues.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, TopicPartition } from '../../model/ids.ts'
 import { HEADER_MAX_BYTES } from '../../model/limits.ts'

@@ -18,13 +18,12 @@ import {
   type TopicDefaults,
   topicDefaultsOf,
 } from '../../core/metadata/settings/topic-defaults.ts'
-import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import { type RequestOf, type ResponseOf, wireError } from '../../formats/protocol/api.ts'
 import {
   type clusterMetadata,
   metadataChanged,
   PRODUCER_CONFIGS,
 } from '../../formats/protocol/cluster-metadata.ts'
-import { wireError } from '../../formats/protocol/error-schema.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { toSecureUrl } from '../../io/net/transport.ts'
 import { addressOnListener } from '../../model/broker-addresses.ts'

@@ -4,7 +4,7 @@
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import type { deleteRecords } from '../../formats/protocol/delete-records.ts'
+import type { deleteRecords } from '../../formats/protocol/log-admin.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
 import { toPartitionError } from '../common/partition-error.ts'

@@ -2,7 +2,8 @@
 // registration grants its first block, so producers can start while no controller is active.
 
 import type { ResponseOf } from '../../formats/protocol/api.ts'
-import { allocateProducerIds, type initProducerId } from '../../formats/protocol/produce.ts'
+import { allocateProducerIds } from '../../formats/protocol/peer/metadata-changes.ts'
+import type { initProducerId } from '../../formats/protocol/produce.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { PRODUCER_IDS_PER_BLOCK } from '../../model/limits.ts'
 import type { BrokerContext } from '../cluster/broker-context.ts'

@@ -2,7 +2,7 @@
 // whose slow link would prolong that pause.
 import { type ClusterImage, partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import type { takeStandbyCut } from '../../formats/protocol/standby-cut.ts'
+import type { takeStandbyCut } from '../../formats/protocol/peer/backups.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { STANDBYS_MAX } from '../../model/limits.ts'
 import type { PartitionPoint } from '../../model/standby/standby-point.ts'

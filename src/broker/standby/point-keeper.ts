@@ -14,7 +14,7 @@ import {
 } from '../../core/metadata/cluster-image.ts'
 import { isHeldByPoint } from '../../core/replication/deletion-limits.ts'
 import { checkPoint, type PointCheck } from '../../core/replication/log-position.ts'
-import { takeStandbyCut } from '../../formats/protocol/standby-cut.ts'
+import { takeStandbyCut } from '../../formats/protocol/peer/backups.ts'
 import { isOperatorFixable } from '../../io/storage/files/file-system.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionKey } from '../../model/ids.ts'

@@ -10,7 +10,7 @@ import { cancelled, refusalBy, replaces, sendIdOf } from '../../core/timers/publ
 import { packTimers, storedKeyOf, type Timer } from '../../core/timers/stored-timer.ts'
 import { readDueTime } from '../../core/timers/timer-headers.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import type { updateJobTimers } from '../../formats/protocol/timers/job-timers.ts'
+import type { updateJobTimers } from '../../formats/protocol/peer/keys.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import { VltavaError } from '../../model/errors.ts'

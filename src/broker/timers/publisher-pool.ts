@@ -8,11 +8,7 @@
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { Backoff } from '../../base/backoff.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import {
-  endTransaction,
-  initTransactions,
-  SLOW_END_MS,
-} from '../../formats/protocol/transactions/transactions.ts'
+import { endTransaction, initTransactions, SLOW_END_MS } from '../../formats/protocol/transactions.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import { TIMER_PUBLISHERS_MAX } from '../../model/limits.ts'

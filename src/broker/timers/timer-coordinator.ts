@@ -3,15 +3,15 @@
 // topic, nothing here runs.
 
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import type { eraseTimers } from '../../formats/protocol/keys/erase-timers.ts'
-import type { restoreTimers } from '../../formats/protocol/object-storage/restore-apis.ts'
-import type { updateJobTimers } from '../../formats/protocol/timers/job-timers.ts'
+import type { eraseTimers } from '../../formats/protocol/peer/erasure.ts'
+import type { updateJobTimers } from '../../formats/protocol/peer/keys.ts'
+import type { restoreTimers } from '../../formats/protocol/peer/restores.ts'
 import type {
   cancelPendingTimer,
   countTimers,
   listTimers,
   prepareTimers,
-} from '../../formats/protocol/timers/timers.ts'
+} from '../../formats/protocol/timers.ts'
 import type { LeaderAppendResult } from '../../io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { budgetBytes, type MemoryUse } from '../../model/memory-budgets.ts'

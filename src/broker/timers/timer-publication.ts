@@ -11,8 +11,8 @@ import {
   toJobBatch,
 } from '../../core/timers/publication.ts'
 import { buildTombstones, packTimers } from '../../core/timers/stored-timer.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
-import { append } from '../../formats/protocol/keys/key-apis.ts'
+import { fromWireError } from '../../formats/protocol/api.ts'
+import { append } from '../../formats/protocol/keys.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { APPEND_TIMEOUT_MAX_MS } from '../../model/keys.ts'
 import { RESPONSE_GRACE_MS } from '../cluster/peers.ts'

@@ -1,13 +1,8 @@
 // Makes the timer coordinator a feature of the broker: the handlers of its requests, and its problems.
 
-import { eraseTimers } from '../../formats/protocol/keys/erase-timers.ts'
-import { updateJobTimers } from '../../formats/protocol/timers/job-timers.ts'
-import {
-  cancelPendingTimer,
-  countTimers,
-  listTimers,
-  prepareTimers,
-} from '../../formats/protocol/timers/timers.ts'
+import { eraseTimers } from '../../formats/protocol/peer/erasure.ts'
+import { updateJobTimers } from '../../formats/protocol/peer/keys.ts'
+import { cancelPendingTimer, countTimers, listTimers, prepareTimers } from '../../formats/protocol/timers.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import {
@@ -17,7 +12,7 @@ import {
   throwIfDenied,
 } from '../../security/acl/native-policy.ts'
 import type { BrokerFeature } from '../feature/broker-feature.ts'
-import type { TimerCoordinator } from './timer-coordinator.ts'
+import { TimerCoordinator } from './timer-coordinator.ts'
 
 export function timersFeature(timers: TimerCoordinator): BrokerFeature {
   return {

@@ -10,7 +10,7 @@ import {
   identifyTransactions,
   listHangingTransactions,
   listTransactions,
-} from '../../formats/protocol/transactions/transaction-admin.ts'
+} from '../../formats/protocol/transactions.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import {
   type AuthorizingRouter,

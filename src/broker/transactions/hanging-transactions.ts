@@ -11,10 +11,7 @@ import { settledWithin } from '../../base/async/settled-within.ts'
 import { groupBy } from '../../base/group-by.ts'
 import type { ClusterImage, PartitionImage } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import {
-  identifyTransactions,
-  type listHangingTransactions,
-} from '../../formats/protocol/transactions/transaction-admin.ts'
+import { identifyTransactions, type listHangingTransactions } from '../../formats/protocol/transactions.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { TRANSACTIONS_PER_RESPONSE_MAX } from '../../model/limits.ts'

@@ -5,9 +5,8 @@
 // from a newer coordinator, went to a newer leader, or was in a later request. This file checks all three, and so refuses the duplicate.
 
 import { settledWithin } from '../../base/async/settled-within.ts'
-import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import { type WireError, wireError } from '../../formats/protocol/error-schema.ts'
-import type { writeMarkers } from '../../formats/protocol/transactions/peer-apis.ts'
+import { type RequestOf, type ResponseOf, type WireError, wireError } from '../../formats/protocol/api.ts'
+import type { writeMarkers } from '../../formats/protocol/peer/transactions.ts'
 import type { LeaderAppendResult } from '../../io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'

@@ -1,13 +1,13 @@
 // Builds the transaction coordinator and the writer of markers. It also has the native protocol's handlers for transactions: those of
 // producers, and the verifications and markers that brokers send each other.
 
-import type { WireError } from '../../formats/protocol/error-schema.ts'
-import { verifyTransactions, writeMarkers } from '../../formats/protocol/transactions/peer-apis.ts'
+import type { WireError } from '../../formats/protocol/api.ts'
+import { verifyTransactions, writeMarkers } from '../../formats/protocol/peer/transactions.ts'
 import {
   endTransaction,
   findTransactionCoordinator,
   initTransactions,
-} from '../../formats/protocol/transactions/transactions.ts'
+} from '../../formats/protocol/transactions.ts'
 import type { Offset, TopicPartition } from '../../model/ids.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import { type AuthorizingRouter, perRequest } from '../../security/acl/native-policy.ts'

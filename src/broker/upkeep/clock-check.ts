@@ -11,7 +11,7 @@ import {
   type VoterWallClockReply,
   WallClockValidator,
 } from '../../core/log/wall-clock-validator.ts'
-import { findController } from '../../formats/protocol/quorum.ts'
+import { findController } from '../../formats/protocol/peer/quorum.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { BrokerContext } from '../cluster/broker-context.ts'
 import { type ControllerAddress, knownControllers } from '../cluster/controller-channel.ts'

@@ -3,7 +3,7 @@
 import { AssertionError } from '../../base/assert.ts'
 import { hostsOf, isBrokerUnfenced, partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import { compactionProgress } from '../../formats/protocol/replica-fetch.ts'
+import { compactionProgress } from '../../formats/protocol/peer/replication.ts'
 import { maxTimestampOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { isEmptyBatch } from '../../formats/record/empty-batch.ts'
 import { SegmentRemovedError } from '../../io/storage/files/file-pool.ts'

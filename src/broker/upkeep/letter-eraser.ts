@@ -19,7 +19,7 @@ import {
 } from '../../core/metadata/cluster-image.ts'
 import { isTiered } from '../../core/metadata/settings/topic-configs.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
-import type { removeErasedCopies } from '../../formats/protocol/keys/erasure-apis.ts'
+import type { removeErasedCopies } from '../../formats/protocol/peer/erasure.ts'
 import type { RewriteOptions } from '../../io/storage/partition-log/log-compaction.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type NodeId, type Offset, partitionKey, type TopicPartition } from '../../model/ids.ts'

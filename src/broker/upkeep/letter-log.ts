@@ -8,16 +8,16 @@ import { toByteString } from '../../base/byte-string.ts'
 import { equalBytes } from '../../base/bytes.ts'
 import { type ClusterImage, partitionOf, type TopicImage } from '../../core/metadata/cluster-image.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
-import { findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
 import {
   type CopyGroup,
   type ErasureQuery,
+  findErasures,
   groupBySource,
   mayBeErased,
   type RecordCopy,
   searchErased,
   sourceName,
-} from '../../formats/protocol/keys/erasure-queries.ts'
+} from '../../formats/protocol/erasure.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { RecordRemoval, RewriteOptions } from '../../io/storage/partition-log/log-compaction.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'

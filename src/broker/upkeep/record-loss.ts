@@ -4,11 +4,7 @@
 import { operand } from '../../base/printable.ts'
 import { hostsOf, isStandbyNode, partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import {
-  acceptRecordLoss,
-  describeCorruptRanges,
-  LOST_RANGES_MAX,
-} from '../../formats/protocol/record-loss.ts'
+import { acceptRecordLoss, describeCorruptRanges, LOST_RANGES_MAX } from '../../formats/protocol/log-admin.ts'
 import type { CorruptRange } from '../../io/storage/partition-log/log-corruption.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
 import { eraseRange, findEndangeredTransaction } from '../../io/storage/partition-log/range-erasure.ts'

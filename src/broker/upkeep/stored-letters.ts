@@ -1,7 +1,7 @@
 // Reads the letters in a replica's own segments, including those of aborted and open transactions, so that erased ones can be removed. A
 // letter is a dead letter or its replay: a copy of another record, with headers that name that source. The result and the progress of a job
 // name the job in the same way, and count as letters too.
-import type { RecordCopy } from '../../formats/protocol/keys/erasure-queries.ts'
+import type { RecordCopy } from '../../formats/protocol/erasure.ts'
 import { isControl, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { forEachBatch } from '../../formats/record/batch-reader.ts'
 import { decompressStoredBatch } from '../../formats/record/batch-validation.ts'

@@ -1,4 +1,4 @@
-import { createAcls, deleteAcls, describeAcls } from '../../formats/protocol/security/access-admin.ts'
+import { createAcls, deleteAcls, describeAcls } from '../../formats/protocol/security.ts'
 import {
   ACL_OPERATIONS,
   ACL_PATTERNS,

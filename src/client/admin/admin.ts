@@ -1,5 +1,5 @@
-import { readMetadataLog } from '../../formats/protocol/metadata-log.ts'
-import { changeReplicaRole } from '../../formats/protocol/replica-role.ts'
+import { readMetadataLog } from '../../formats/protocol/cluster-admin.ts'
+import { changeReplicaRole } from '../../formats/protocol/reassignments.ts'
 import { createPartitions, deleteTopic } from '../../formats/protocol/topics.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, MetadataOffset, NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
@@ -31,8 +31,7 @@ import {
   fetchConfigs,
 } from './config-calls.ts'
 import { type CreatedTopic, type CreateTopicOptions, createOrCheckTopic } from './create-topic.ts'
-import type { TopicDescription, TopicListing } from './describe-topic.ts'
-import { describeTopic } from './describe-topic.ts'
+import { describeTopic, type TopicDescription, type TopicListing } from './describe-topic.ts'
 import {
   carryOutElectionPlans,
   checkElectionPlans,

@@ -1,4 +1,4 @@
-import { cordonBroker, unregisterBroker } from '../../formats/protocol/broker-removal.ts'
+import { cordonBroker, unregisterBroker } from '../../formats/protocol/cluster-admin.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { partitionName } from '../../model/ids.ts'

@@ -1,6 +1,6 @@
 import { VERSION } from '../../base/version.ts'
-import { finalizeUpgrade } from '../../formats/protocol/quorum-admin.ts'
-import { surveyBroker } from '../../formats/protocol/surveys/surveys.ts'
+import { finalizeUpgrade } from '../../formats/protocol/cluster-admin.ts'
+import { surveyBroker } from '../../formats/protocol/surveys.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'

@@ -1,10 +1,13 @@
 import type { Api, ResponseOf } from '../../formats/protocol/api.ts'
 import {
   type GroupHistoryResponse,
+  surveyBroker,
   surveyGroupHistory,
-} from '../../formats/protocol/surveys/group-history.ts'
-import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../../formats/protocol/surveys/surveys.ts'
-import { surveyTraffic } from '../../formats/protocol/surveys/traffic.ts'
+  surveyLags,
+  surveyLogs,
+  surveyTopics,
+  surveyTraffic,
+} from '../../formats/protocol/surveys.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, NodeId } from '../../model/ids.ts'
 import { ANY_BROKER, type Attempt, type Call, fetchMetadata, toBroker } from '../cluster/call.ts'

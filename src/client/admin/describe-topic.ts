@@ -1,6 +1,6 @@
 // `admin.describeTopic`, which adds to a topic's metadata what the leaders of its partitions know: the offsets, the progress of the
 // replicas, and the tiers.
-import { describeReplicas } from '../../formats/protocol/describe-replicas.ts'
+import { describeReplicas } from '../../formats/protocol/log-admin.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { describeKeyCheck } from '../../model/key-check.ts'

@@ -1,9 +1,8 @@
 // The admin calls that elect leaders. `electLeaders` does so at once. An unclean election can also be made in two steps: a plan that shows
 // what would be lost, and its execution.
 
-import { electLeaders } from '../../formats/protocol/elect-leaders.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
-import { electUncleanLeaders, planUncleanElections } from '../../formats/protocol/unclean-elections.ts'
+import { fromWireError } from '../../formats/protocol/api.ts'
+import { electLeaders, electUncleanLeaders, planUncleanElections } from '../../formats/protocol/elections.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { electionPages, electionPlanSchema } from '../../model/unclean-election.ts'

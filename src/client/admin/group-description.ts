@@ -1,8 +1,7 @@
 // Builds the result of `groups.describe` from the coordinator's description of a group and the lags that the partition leaders measured. It
 // also decides the status (`verdict`) of each partition and of the whole group. No I/O.
 import type { ResponseOf } from '../../formats/protocol/api.ts'
-import type { describeGroup } from '../../formats/protocol/groups/group-admin.ts'
-import type { measureLag } from '../../formats/protocol/groups/measure-lag.ts'
+import type { describeGroup, measureLag } from '../../formats/protocol/group-admin.ts'
 import {
   GROUP_HEALTH_STATUSES,
   type GroupOffset,

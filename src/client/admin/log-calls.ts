@@ -2,13 +2,14 @@
 //
 // `planRecordLoss` and `acceptRecordLoss` are the last resort for corrupt records that no replica has intact. The plan lists their offsets.
 // Accepting it gives those records up for good, so that readers can continue after them.
-import { deleteRecords } from '../../formats/protocol/delete-records.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
+
+import { fromWireError } from '../../formats/protocol/api.ts'
 import {
   acceptRecordLoss,
+  deleteRecords,
   describeCorruptRanges,
   LOST_RANGES_MAX,
-} from '../../formats/protocol/record-loss.ts'
+} from '../../formats/protocol/log-admin.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { type Call, toLeader } from '../cluster/call.ts'

@@ -2,8 +2,7 @@
 // and makes the other nodes standbys (ADR 116). The active controller works out each next *step* from the metadata, and this loop only asks
 // for one step after another. It keeps no state, so an interrupted move can simply be repeated. An *obstacle* is a refusal of a step that
 // may end by itself, so the loop waits for a while before it gives up.
-import { transferController } from '../../formats/protocol/quorum-admin.ts'
-import { moveCluster } from '../../formats/protocol/standby.ts'
+import { moveCluster, transferController } from '../../formats/protocol/cluster-admin.ts'
 import { type ErrorName, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { VOTERS_MAX } from '../../model/limits.ts'

@@ -1,5 +1,5 @@
 import type { RequestOf } from '../../formats/protocol/api.ts'
-import { describePermissions } from '../../formats/protocol/security/permissions.ts'
+import { describePermissions } from '../../formats/protocol/security.ts'
 import type { AclOperation, AclResource } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'

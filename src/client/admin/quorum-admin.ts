@@ -4,7 +4,7 @@ import {
   describeQuorum,
   removeVoter,
   transferController,
-} from '../../formats/protocol/quorum-admin.ts'
+} from '../../formats/protocol/cluster-admin.ts'
 import { type ErrorName, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { DirectoryId, MetadataOffset, NodeId } from '../../model/ids.ts'
 import type { NonVoterState } from '../../model/quorum-texts.ts'

@@ -1,4 +1,4 @@
-import { alterQuotas, describeQuotas } from '../../formats/protocol/security/access-admin.ts'
+import { alterQuotas, describeQuotas } from '../../formats/protocol/security.ts'
 import { IP_ADDRESS_MAX_CHARACTERS, PRINCIPAL_MAX_CHARACTERS } from '../../model/limits.ts'
 import {
   QUOTA_NAMES,

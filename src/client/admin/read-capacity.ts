@@ -1,7 +1,7 @@
 // Reads the sizes of the partitions and how much each broker can take, for the plans of drains and balances.
 
 import type { ResponseOf } from '../../formats/protocol/api.ts'
-import { surveyBroker, surveyLogs } from '../../formats/protocol/surveys/surveys.ts'
+import { surveyBroker, surveyLogs } from '../../formats/protocol/surveys.ts'
 import { type DiskReport, DiskRoom } from '../../model/disk-space.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'

@@ -1,7 +1,10 @@
 // Starts, lists and follows *moves*, the reassignments of single partitions. `admin.reassignPartitions`, drains, balances and changes of
 // the replication factor are built on them.
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
-import { alterPartitionReassignments, listPartitionReassignments } from '../../formats/protocol/reassign.ts'
+import { fromWireError } from '../../formats/protocol/api.ts'
+import {
+  alterPartitionReassignments,
+  listPartitionReassignments,
+} from '../../formats/protocol/reassignments.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { THROTTLE_RANGE } from '../../model/reassignment-throttle.ts'

@@ -1,9 +1,6 @@
 // `admin.alterReplicationFactor`. The controller carries out the change, so it goes on when the caller stops waiting.
 
-import {
-  alterReplicationFactor,
-  describeReplicationFactor,
-} from '../../formats/protocol/replication-factor.ts'
+import { alterReplicationFactor, describeReplicationFactor } from '../../formats/protocol/reassignments.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { INT32_MAX } from '../../model/id-schemas.ts'
 import type { MetadataOffset } from '../../model/ids.ts'

@@ -1,6 +1,6 @@
 import { deferred } from '../../base/async/deferred.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
-import { changeStandby, describeStandbys } from '../../formats/protocol/standby.ts'
+import { changeStandby, describeStandbys } from '../../formats/protocol/cluster-admin.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { STANDBYS_MAX } from '../../model/limits.ts'

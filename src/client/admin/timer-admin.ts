@@ -1,7 +1,6 @@
 // `client.admin.timers`. It reads pending timers from the leaders of the timer topic's partitions, and merges their responses.
-import type { Api, RequestOf } from '../../formats/protocol/api.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
-import { countTimers, listTimers } from '../../formats/protocol/timers/timers.ts'
+import { type Api, fromWireError, type RequestOf } from '../../formats/protocol/api.ts'
+import { countTimers, listTimers } from '../../formats/protocol/timers.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import { TIMER_PAGE_MAX } from '../../model/limits.ts'

@@ -1,4 +1,4 @@
-import { createToken } from '../../formats/protocol/security/create-token.ts'
+import { createToken } from '../../formats/protocol/security.ts'
 import { TOKEN_LIFETIME_MAX_MS } from '../../model/limits.ts'
 import { type Scope, scopesValidationError } from '../../model/login.ts'
 import { ANY_BROKER } from '../cluster/call.ts'

@@ -6,7 +6,7 @@ import {
   describeTransaction,
   listHangingTransactions,
   listTransactions,
-} from '../../formats/protocol/transactions/transaction-admin.ts'
+} from '../../formats/protocol/transactions.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset } from '../../model/ids.ts'
 import { TRANSACTIONAL_ID_MAX_CHARACTERS, TRANSACTIONS_PER_RESPONSE_MAX } from '../../model/limits.ts'

@@ -1,5 +1,5 @@
-import { alterUser, describeUsers } from '../../formats/protocol/security/access-admin.ts'
-import { listTimers } from '../../formats/protocol/timers/timers.ts'
+import { alterUser, describeUsers } from '../../formats/protocol/security.ts'
+import { listTimers } from '../../formats/protocol/timers.ts'
 import { NEW_CREDENTIAL_PARAMS } from '../../io/net/scram-keys.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'

@@ -9,7 +9,7 @@ import {
   buildOAuthBearerMessage,
   SCRAM_NONCE_BYTES,
 } from '../../core/security/sasl-messages.ts'
-import { logIn } from '../../formats/protocol/security/login.ts'
+import { logIn } from '../../formats/protocol/hello.ts'
 import type { RequestChannel } from '../../io/net/connection.ts'
 import type { LogIn } from '../../io/net/open-connection.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'

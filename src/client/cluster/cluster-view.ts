@@ -4,9 +4,8 @@
 // ignore older responses. Pushed notifications cover only some partitions, so they are compared by leader epoch. A partition's
 // leader epoch never decreases.
 import { operand } from '../../base/printable.ts'
-import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
+import { fromWireError, type RequestOf, type ResponseOf } from '../../formats/protocol/api.ts'
 import type { clusterMetadata, metadataChanged } from '../../formats/protocol/cluster-metadata.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type {
   ClusterId,

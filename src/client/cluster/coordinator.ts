@@ -4,8 +4,8 @@
 
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
-import { findCoordinator } from '../../formats/protocol/groups/membership.ts'
-import { findTransactionCoordinator } from '../../formats/protocol/transactions/transactions.ts'
+import { findCoordinator } from '../../formats/protocol/groups.ts'
+import { findTransactionCoordinator } from '../../formats/protocol/transactions.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { isSlowNetworkTimeout } from '../../io/net/request-table.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'

@@ -1,8 +1,8 @@
 // Looks up the offsets of partitions at their leaders.
 
 import type { Infer } from '../../base/schema.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
-import { listOffsets, type shiftSchema } from '../../formats/protocol/list-offsets.ts'
+import { fromWireError } from '../../formats/protocol/api.ts'
+import { listOffsets, type shiftSchema } from '../../formats/protocol/fetch.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions.ts'

@@ -1,7 +1,7 @@
 // Resolves a consumer's `from` option to a start offset for each partition; no I/O.
 import type { Infer } from '../../base/schema.ts'
 import { isDate } from '../../base/type-checks.ts'
-import type { offsetSpecSchema } from '../../formats/protocol/list-offsets.ts'
+import type { offsetSpecSchema } from '../../formats/protocol/fetch.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import { isNonNegativeInteger, showValue } from '../common/options.ts'

@@ -3,8 +3,8 @@
 
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Timer } from '../../base/clock.ts'
-import { describeReplicas } from '../../formats/protocol/describe-replicas.ts'
 import type { OpenTransactionReport } from '../../formats/protocol/fetch.ts'
+import { describeReplicas } from '../../formats/protocol/log-admin.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { Call } from '../cluster/call.ts'

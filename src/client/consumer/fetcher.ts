@@ -7,8 +7,11 @@
 import type { Timer } from '../../base/clock.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { fetch } from '../../formats/protocol/fetch.ts'
-import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
-import type { RespondedFetchState, SessionRequest } from '../../formats/protocol/fetch-session-reader.ts'
+import {
+  needsNewFetchOffset,
+  type RespondedFetchState,
+  type SessionRequest,
+} from '../../formats/protocol/fetch-session-reader.ts'
 import type { Connection, ReceivedMessage } from '../../io/net/connection.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, TopicId } from '../../model/ids.ts'

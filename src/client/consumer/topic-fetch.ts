@@ -3,8 +3,7 @@
 // batches, or handles the partition's error: it retries with backoff, fails the partition, or resets its position (REP-13, REP-33).
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
-import type { ResponseOf } from '../../formats/protocol/api.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import { fromWireError, type ResponseOf } from '../../formats/protocol/api.ts'
 import type { fetch } from '../../formats/protocol/fetch.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, TopicId } from '../../model/ids.ts'

@@ -5,8 +5,7 @@
 // The copy is written with the permissions of whoever runs the replay. But anyone who may write to the dead-letter topic chooses the
 // headers that name the source, and can so forge a letter. So the caller must name the source, unless the dead-letter topic's name or its
 // ACLs vouch for it.
-import { checkReplay } from '../../formats/protocol/security/check-replay.ts'
-import { describePermissions } from '../../formats/protocol/security/permissions.ts'
+import { checkReplay, describePermissions } from '../../formats/protocol/security.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import { ANONYMOUS_PRINCIPAL } from '../../model/login.ts'

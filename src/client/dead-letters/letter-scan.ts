@@ -7,7 +7,7 @@
 // group. Each has its letter's leader epoch, so it does not hide another letter that gets the same offset after the log has lost records.
 
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import { fetchPositions } from '../../formats/protocol/groups/positions.ts'
+import { fetchPositions } from '../../formats/protocol/groups.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import { hasKeyIndex, isErasure } from '../../model/keys.ts'

@@ -3,8 +3,7 @@
 
 import { messageWithCauses } from '../../base/error-causes.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
-import type { AwaitedOffsets } from '../../formats/protocol/groups/await-offsets.ts'
-import { groupHeartbeat, leaveGroup } from '../../formats/protocol/groups/membership.ts'
+import { type AwaitedOffsets, groupHeartbeat, leaveGroup } from '../../formats/protocol/groups.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import { COORDINATOR_TIMEOUT_MS, type Coordinator } from '../cluster/coordinator.ts'

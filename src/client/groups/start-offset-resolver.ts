@@ -7,9 +7,8 @@
 //
 // A forced recovery can undo the initial commit. The log has grown since, so `from` must not be applied to it again. The member then starts
 // at the offsets that it remembers, but no later than where `from` pointed right after the recovery.
-import type { ResponseOf } from '../../formats/protocol/api.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
-import { commitPositions, fetchPositions } from '../../formats/protocol/groups/positions.ts'
+import { fromWireError, type ResponseOf } from '../../formats/protocol/api.ts'
+import { commitPositions, fetchPositions } from '../../formats/protocol/groups.ts'
 import { type EpochPosition, type ErrorName, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex, PartitionKey, TopicId } from '../../model/ids.ts'
 import { TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'

@@ -2,7 +2,7 @@
 // consumer started. A named topic that does not exist is an error; a matched one just leaves the subscription.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
-import { describePermissions } from '../../formats/protocol/security/permissions.ts'
+import { describePermissions } from '../../formats/protocol/security.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, TopicId } from '../../model/ids.ts'

@@ -4,11 +4,10 @@
 
 import { toByteString } from '../../base/byte-string.ts'
 import { concatBytes } from '../../base/bytes.ts'
-import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import { fromWireError, type RequestOf, type ResponseOf } from '../../formats/protocol/api.ts'
+import { eraseKeys } from '../../formats/protocol/erasure.ts'
 import { read } from '../../formats/protocol/fetch.ts'
-import { eraseKeys } from '../../formats/protocol/keys/erasure-apis.ts'
-import { append } from '../../formats/protocol/keys/key-apis.ts'
+import { append } from '../../formats/protocol/keys.ts'
 import {
   baseOffsetOf,
   baseSequenceOf,

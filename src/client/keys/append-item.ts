@@ -3,7 +3,7 @@
 
 import { toByteString } from '../../base/byte-string.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
-import type { append } from '../../formats/protocol/keys/key-apis.ts'
+import type { append } from '../../formats/protocol/keys.ts'
 import { BatchBuilder, type RecordInput, recordSizeBytes } from '../../formats/record/batch-builder.ts'
 import { HEADER_BYTES } from '../../formats/record/batch-format.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -5,16 +5,16 @@
 // not hand them out. A copy is erased if the topic that it came from (its *source*) has a later marker of its key, or if its own topic has
 // one.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
-import type { ResponseOf } from '../../formats/protocol/api.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
-import { describeErasure, findErasures } from '../../formats/protocol/keys/erasure-apis.ts'
+import { fromWireError, type ResponseOf } from '../../formats/protocol/api.ts'
 import {
+  describeErasure,
   type ErasureQuery,
+  findErasures,
   groupBySource,
   mayBeErased,
   type RecordCopy,
   searchErased,
-} from '../../formats/protocol/keys/erasure-queries.ts'
+} from '../../formats/protocol/erasure.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import { type ErrorName, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'

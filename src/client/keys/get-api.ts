@@ -4,9 +4,8 @@
 // A replica responds only once it has reached certain log *positions*: those of the caller's consistency token (`after`), and the last
 // position that this client has written or read in the partition. If a follower fails or stays behind, the lookup goes to the leader.
 
-import type { ResponseOf } from '../../formats/protocol/api.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
-import { getKeys } from '../../formats/protocol/keys/key-apis.ts'
+import { fromWireError, type ResponseOf } from '../../formats/protocol/api.ts'
+import { getKeys } from '../../formats/protocol/keys.ts'
 import { leaderEpochOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { validateFetchedBatch } from '../../formats/record/batch-validation.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'

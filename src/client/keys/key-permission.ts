@@ -4,8 +4,8 @@
 // The requests name a partition that no topic has. A broker authorizes the keys of a request before it looks for their partition, so
 // it responds either with the denial or with an error about the partition. It reads and stores nothing, and counts no failed write.
 import { settledWithin } from '../../base/async/settled-within.ts'
-import { fromWireError, type WireError } from '../../formats/protocol/error-schema.ts'
-import { append, getKeys } from '../../formats/protocol/keys/key-apis.ts'
+import { fromWireError, type WireError } from '../../formats/protocol/api.ts'
+import { append, getKeys } from '../../formats/protocol/keys.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'

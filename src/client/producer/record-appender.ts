@@ -1,7 +1,7 @@
 // Encodes records, chooses their partitions and appends them to the accumulator. Records of a topic without metadata wait in its
 // TopicQueue until the sender calls `applyMetadata`, after a metadata update or a deadline.
 
-import { prepareTimers } from '../../formats/protocol/timers/timers.ts'
+import { prepareTimers } from '../../formats/protocol/timers.ts'
 import { recordSizeBytes } from '../../formats/record/batch-builder.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'

@@ -15,8 +15,7 @@
 
 import { FREEZE_THRESHOLD_MS } from '../../base/async/process-freeze-detector.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
-import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import { fromWireError, type WireError } from '../../formats/protocol/error-schema.ts'
+import { fromWireError, type RequestOf, type ResponseOf, type WireError } from '../../formats/protocol/api.ts'
 import { produce } from '../../formats/protocol/produce.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { type ErrorName, toVltavaError, VltavaError } from '../../model/errors.ts'

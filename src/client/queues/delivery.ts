@@ -3,7 +3,7 @@
 // `reject` (failed for good) or `return` (given back without counting as an attempt). A delivery can also be cancelled, even before it has
 // arrived.
 import { QueueNode } from '../../base/linked-queue.ts'
-import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
+import type { CancelledJobs } from '../../formats/protocol/queues.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'
 import { SHARE_LOCKS_MAX } from '../../model/limits.ts'

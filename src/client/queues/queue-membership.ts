@@ -2,8 +2,7 @@
 // The heartbeats carry the worker's topics and the options that it requests for the queue, such as its retries. There is no assignment of
 // partitions, because every worker fetches from all leaders.
 import type { ResponseOf } from '../../formats/protocol/api.ts'
-import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
-import { leaveQueue, queueHeartbeat } from '../../formats/protocol/queues/queue-membership.ts'
+import { type CancelledJobs, leaveQueue, queueHeartbeat } from '../../formats/protocol/queues.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import { SHARE_POLICY_CONFLICTS_MAX } from '../../model/limits.ts'

@@ -23,10 +23,8 @@
 // `LastAttemptGate` gives this worker its turn.
 
 import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
-import type { ResponseOf } from '../../formats/protocol/api.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
-import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
-import { shareFetch } from '../../formats/protocol/queues/share-fetch.ts'
+import { fromWireError, type ResponseOf } from '../../formats/protocol/api.ts'
+import { type CancelledJobs, shareFetch } from '../../formats/protocol/queues.ts'
 import type { ReceivedMessage } from '../../io/net/connection.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'

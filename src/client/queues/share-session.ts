@@ -7,14 +7,13 @@
 // renewal has settled that. The locks belong to one connection, so the session ends with that connection.
 
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
-import type { CancelledJobs } from '../../formats/protocol/queues/jobs-cancelled.ts'
+import { fromWireError, type RequestOf, type ResponseOf } from '../../formats/protocol/api.ts'
 import {
+  type CancelledJobs,
   closeShareSession,
   shareAcknowledge,
   type shareFetch,
-} from '../../formats/protocol/queues/share-fetch.ts'
+} from '../../formats/protocol/queues.ts'
 import { leaderEpochOf } from '../../formats/record/batch-format.ts'
 import { validateBatch } from '../../formats/record/batch-validation.ts'
 import { RecordCursor } from '../../formats/record/record-cursor.ts'
@@ -24,8 +23,7 @@ import type { NodeId, Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, SHARE_LOCKS_MAX } from '../../model/limits.ts'
 import { LEAVE_TIMEOUT_MS } from '../cluster/heartbeat-loop.ts'
 import { stripPeriod } from '../common/options.ts'
-import type { Verdict } from './delivery.ts'
-import { cancelDeliveries, Delivery, type RecordLock } from './delivery.ts'
+import { cancelDeliveries, Delivery, type RecordLock, type Verdict } from './delivery.ts'
 import type { AcknowledgementResult, QueueContext, QueueMember } from './queue-context.ts'
 import type { QueuePartition } from './queue-partitions.ts'
 

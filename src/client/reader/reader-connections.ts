@@ -11,8 +11,13 @@ import {
   decodeRequestBody,
   decodeResponseBody,
 } from '../../formats/protocol/wire/codec.ts'
-import { CONTROL_MESSAGE_API_KEY, pingSchema } from '../../formats/protocol/wire/control-messages.ts'
-import { decodeFrame, encodeFrame, FRAME_KIND } from '../../formats/protocol/wire/frame.ts'
+import {
+  CONTROL_MESSAGE_API_KEY,
+  decodeFrame,
+  encodeFrame,
+  FRAME_KIND,
+  pingSchema,
+} from '../../formats/protocol/wire/frame.ts'
 import { describeClose, NORMAL_CLOSE_CODE, PROTOCOL_VIOLATION_CLOSE_CODE } from '../../io/net/close-codes.ts'
 import type { ReceivedMessage, RequestChannel } from '../../io/net/connection.ts'
 import { checkServerRelease } from '../../io/net/handshake-checks.ts'

@@ -3,7 +3,7 @@
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import { read } from '../../formats/protocol/fetch.ts'
-import { identifyTransactions } from '../../formats/protocol/transactions/transaction-admin.ts'
+import { identifyTransactions } from '../../formats/protocol/transactions.ts'
 import {
   batchSizeOf,
   isControl,

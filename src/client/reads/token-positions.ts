@@ -1,7 +1,7 @@
 // The in-memory form of a consistency token: the log positions that a user has written or read. They are validated against the cluster id,
 // topic ids and leader epochs. A token may be newer than the metadata of the client or of a broker, so it is rejected only on metadata as
 // recent as the controller's.
-import { readMetadataLog } from '../../formats/protocol/metadata-log.ts'
+import { readMetadataLog } from '../../formats/protocol/cluster-admin.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import {
   type ClusterId,

@@ -5,9 +5,8 @@
 // coordinator. The identity is the producer id and epoch that the transaction uses, which it gets at its first write.
 import { deferred } from '../../base/async/deferred.ts'
 import type { Timer } from '../../base/clock.ts'
-import type { RequestOf } from '../../formats/protocol/api.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
-import { commitPositions } from '../../formats/protocol/groups/positions.ts'
+import { fromWireError, type RequestOf } from '../../formats/protocol/api.ts'
+import { commitPositions } from '../../formats/protocol/groups.ts'
 import { type ErrorName, toVltavaError, VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import type { TopicId } from '../../model/ids.ts'

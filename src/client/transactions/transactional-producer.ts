@@ -2,11 +2,7 @@
 // if the application has named it, and *automatic* if the client has generated it. It serves one transaction at a time. Each transaction
 // gets a new epoch, so a delayed request of one transaction cannot affect the next (TX-04).
 
-import {
-  endTransaction,
-  initTransactions,
-  SLOW_END_MS,
-} from '../../formats/protocol/transactions/transactions.ts'
+import { endTransaction, initTransactions, SLOW_END_MS } from '../../formats/protocol/transactions.ts'
 import { type ErrorName, toVltavaError, VltavaError } from '../../model/errors.ts'
 import { AUTOMATIC_TRANSACTIONAL_ID_EXPIRATION_MS } from '../../model/limits.ts'
 import type { ProducerIdAndEpoch, TransactionalProducerIdentity } from '../../model/transactions.ts'

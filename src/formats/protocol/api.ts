@@ -1,7 +1,11 @@
-// Describes one API of the native protocol, which Vltava's own clients and nodes speak. The other files of this folder define the APIs with
-// `defineApi`. A peer is a node of the same cluster at the other end of a connection.
-import type { Schema } from '../../base/schema.ts'
-import type { ErrorName } from '../../model/errors.ts'
+// What all APIs of the native protocol have in common: their description, and the form of errors inside a response. Vltava's own clients
+// and nodes speak this protocol. The other files of this folder define the APIs of clients, and those in peer/ the APIs between nodes. A
+// peer is a node of the same cluster at the other end of a connection.
+//
+// A bundler takes a file together with its imports. So this file, hello.ts, cluster-metadata.ts and fetch.ts, which the browser's reader
+// loads, hold only the APIs that it needs.
+import { type Infer, integer, nullable, type Schema, struct, text } from '../../base/schema.ts'
+import { ERRORS, type ErrorName, errorNameForCode, VltavaError } from '../../model/errors.ts'
 
 /**
  * Who may call an API. `anyone`: even before the handshake. `client`: any connection after hello and authentication, including
@@ -29,7 +33,7 @@ export interface Api<Request, Response> {
   /** The forwarding broker applies the response's `metadataOffset` before it responds, so the next request sees the change. */
   readonly respondsAfterApply?: true
   /** A one-way message has no response and fails silently; its response schema is never used. */
-  readonly oneWay: boolean
+  readonly oneWay?: true
   /** `doc` and `errors` are only for the protocol reference. The build removes them, so nothing else may read them. */
   readonly doc: string
   readonly request: Schema<Request>
@@ -50,4 +54,37 @@ export function defineApi<Request, Response, C extends Caller>(
   api: Api<Request, Response> & { readonly caller: C },
 ): Api<Request, Response> & { readonly caller: C } {
   return api
+}
+
+export const countSchema = integer(0, Number.MAX_SAFE_INTEGER)
+
+/** Longer error messages are truncated on the wire. */
+export const DETAIL_MAX_CHARACTERS = 4_096
+
+/** The error of one partition or topic inside a response that carries several. */
+const errorSchema = struct({
+  code: integer<number>(-1, 1_000_000),
+  detail: text(DETAIL_MAX_CHARACTERS),
+})
+
+export type WireError = Infer<typeof errorSchema>
+
+export const errorOrNoneSchema = nullable(errorSchema)
+
+export function toWireError(error: VltavaError): WireError {
+  return { code: ERRORS[error.code].code, detail: error.message.slice(0, DETAIL_MAX_CHARACTERS) }
+}
+
+export function wireError(code: ErrorName, detail?: string): WireError {
+  return { code: ERRORS[code].code, detail: (detail ?? ERRORS[code].message).slice(0, DETAIL_MAX_CHARACTERS) }
+}
+
+export function wireErrorOrNone(
+  error: { readonly code: ErrorName; readonly detail: string } | null,
+): WireError | null {
+  return error === null ? null : wireError(error.code, error.detail)
+}
+
+export function fromWireError(error: WireError): VltavaError {
+  return new VltavaError(errorNameForCode(error.code), error.detail)
 }

@@ -30,8 +30,7 @@ import {
   TOPICS_PER_REQUEST_MAX,
 } from '../../model/limits.ts'
 import { replicationFactorSchema, topicReplicationSchema } from '../../model/topic-replication.ts'
-import { defineApi } from './api.ts'
-import { errorOrNoneSchema } from './error-schema.ts'
+import { defineApi, errorOrNoneSchema } from './api.ts'
 
 /** The topic configs that producers check records against, and that tables depend on. */
 export const PRODUCER_CONFIGS: readonly string[] = [
@@ -96,7 +95,6 @@ export const clusterMetadata = defineApi({
   version: 0,
   caller: 'client',
   servedBy: 'broker',
-  oneWay: false,
   doc: 'Lists the brokers, the controller and the topics as this broker knows them.',
   request: struct({
     /** null: all topics. An empty list: no topics, only the cluster. */

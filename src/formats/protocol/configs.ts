@@ -23,7 +23,6 @@ export const alterConfigs = defineApi({
   caller: 'client',
   servedBy: 'controller through any broker',
   respondsAfterApply: true,
-  oneWay: false,
   doc:
     'Atomically changes topic configs, group configs or dynamic broker configs. Configs that are not listed stay unchanged. ' +
     'Forwarded to the active controller.',
@@ -62,7 +61,6 @@ export const describeConfigs = defineApi({
   version: 1,
   caller: 'client',
   servedBy: 'broker',
-  oneWay: false,
   doc: 'Lists the configs of a topic, of a group or of this broker, or the cluster-wide dynamic configs, including defaults.',
   request: struct({
     /** The resource type; `group` needs version 1. */
@@ -109,7 +107,6 @@ export const listGroupConfigs = defineApi({
   version: 0,
   caller: 'client',
   servedBy: 'broker',
-  oneWay: false,
   doc: 'Lists the configs that are set for groups and queues, without defaults. A page that is not full is the last.',
   request: struct({
     /** The last group id of the previous page; empty for the first. */

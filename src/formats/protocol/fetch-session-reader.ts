@@ -4,11 +4,12 @@
 //
 // The broker responds to a session's requests in order, so a fetch state applies to its own request's response and all later ones, until a
 // response invalidates it (`needsNewFetchOffset`).
+
 import { LinkedQueue, QueueNode } from '../../base/linked-queue.ts'
 import { type PartitionKey, PartitionMap, partitionOfKey, type TopicPartition } from '../../model/ids.ts'
 import { FETCH_SESSION_PARTITIONS_MAX, PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 
-export interface FetchSessionReaderOptions<S> {
+interface FetchSessionReaderOptions<S> {
   /** Identifies the session within its connection, from 1. */
   readonly id: number
   readonly isSameFetchState: (a: S, b: S) => boolean
@@ -319,4 +320,18 @@ export class FetchSessionReader<S> {
     this.#activeCount--
     this.#partitionsToSend.add(partition.toSendNode)
   }
+}
+
+/**
+ * Whether a partition response (records, an error or a divergence) invalidates the fetch offset that the session holds, so that
+ * the fetcher must send it again. Both ends apply this rule.
+ */
+export function needsNewFetchOffset(response: {
+  readonly error: unknown
+  readonly diverging: unknown
+  readonly batchesBytes: number
+  readonly continuesAt?: number | undefined
+}): boolean {
+  if (response.continuesAt !== undefined) return false
+  return response.error !== null || response.diverging !== null || response.batchesBytes > 0
 }

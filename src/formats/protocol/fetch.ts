@@ -1,6 +1,13 @@
-// The two requests with which a client reads records from a broker. `fetch` is the long poll of a consumer, for many partitions. `read` is
-// a single read of one partition, without a consumer. It can wait until the replica has reached the log positions of a consistency token,
-// which lets a client read its own writes from any replica.
+// The requests with which a client reads from a broker. `fetch` is the long poll of a consumer, for many partitions. `read` is a single
+// read of one partition, without a consumer. It can wait until the replica has reached the log positions of a consistency token, which lets
+// a client read its own writes from any replica. `list-offsets` finds an offset to start from, as Kafka's ListOffsets does.
+//
+// `fetch` and `replica-fetch` share the fields of incremental fetch sessions (KIP-227). The fetcher, a consumer or a follower, lists a
+// partition again only when its position changes, and the broker responds only for partitions with changes. A session is bound to one
+// ordered connection, so both ends agree on its state.
+//
+// A fetch can also grant a window: a number of bytes that the broker may push, as further responses to the same request, until the next
+// fetch arrives. A record that arrives just after a response then need not wait a round trip for the next fetch (ADR 105).
 import {
   boolean,
   bytes,
@@ -17,6 +24,7 @@ import {
 } from '../../base/schema.ts'
 import {
   leaderEpochOrNoneSchema,
+  leaderEpochSchema,
   offsetSchema,
   partitionIndexSchema,
   topicIdSchema,
@@ -26,21 +34,69 @@ import {
   BATCH_ABSOLUTE_MAX_BYTES,
   CONSISTENCY_TOKEN_EPOCHS_MAX,
   FETCH_RESPONSE_MAX_BYTES,
+  FETCH_SESSIONS_PER_CONNECTION_MAX,
   PARTITIONS_PER_REQUEST_MAX,
   READ_RECORDS_MAX,
+  REQUESTS_IN_FLIGHT_MAX,
 } from '../../model/limits.ts'
 import { ISOLATION_LEVELS } from '../../model/transactions.ts'
-import { defineApi } from './api.ts'
-import { errorOrNoneSchema } from './error-schema.ts'
-import {
-  continuesAtField,
-  sessionRequestFields,
-  sessionResponseFields,
-  windowRequestFields,
-} from './fetch-session.ts'
+import { defineApi, errorOrNoneSchema } from './api.ts'
+
+const sessionIdSchema = integer(1, FETCH_SESSIONS_PER_CONNECTION_MAX)
+
+const partitionsSchema = list(
+  struct({ topicId: topicIdSchema, partition: partitionIndexSchema }),
+  PARTITIONS_PER_REQUEST_MAX,
+)
+
+/** Fields of every fetch request. A client that uses no session may leave them out. */
+export const sessionRequestFields = {
+  /** null for a sessionless fetch of only the listed partitions. */
+  session: withFallback(
+    nullable(
+      struct({
+        /** Chosen by the fetcher; unique among its sessions on this connection. */
+        id: sessionIdSchema,
+        /** 0 starts a new session with the listed partitions; each subsequent request increments it. */
+        epoch: integer(0, Number.MAX_SAFE_INTEGER),
+      }),
+    ),
+    null,
+  ),
+  /** Partitions to remove from the session. */
+  forgotten: withFallback(partitionsSchema, []),
+} as const
+
+export const fetchesInFlightField = {
+  /** With a window: the earlier fetches of the session that still await their response. The broker measures the round trip by it. */
+  fetchesInFlight: optional(integer(0, REQUESTS_IN_FLIGHT_MAX)),
+} as const
+
+/** The fields by which a fetch grants a window (ADR 105). */
+export const windowRequestFields = {
+  /**
+   * In a session: until the next fetch arrives, the broker may push further responses, up to this many bytes of batches together
+   * with the first. `maxBytes` caps it, and the last batch may exceed it.
+   */
+  windowBytes: optional(integer(0, FETCH_RESPONSE_MAX_BYTES)),
+  ...fetchesInFlightField,
+} as const
+
+export const continuesAtField = {
+  /** Only with a window: the session has moved on to this offset after the batches, so the partition need not be listed again. */
+  continuesAt: optional(offsetSchema),
+} as const
+
+/** Fields of every fetch response. */
+export const sessionResponseFields = {
+  /** The session id; null if the request was sessionless or the broker has no capacity for the session. */
+  sessionId: nullable(sessionIdSchema),
+  /** With a session: the topic and partition of each element of `partitions`. Unlisted partitions are unchanged. */
+  about: partitionsSchema,
+} as const
 
 /** Absent means read_committed, so that clients from before transactions never see an aborted record. */
-export const isolationSchema = optional(oneOf(ISOLATION_LEVELS))
+const isolationSchema = optional(oneOf(ISOLATION_LEVELS))
 
 /**
  * An open transaction in a partition. It has no transactional id: partitions do not know it, and permission on a topic must not reveal it.
@@ -65,7 +121,6 @@ export const fetch = defineApi({
   version: 1,
   caller: 'client',
   servedBy: 'broker',
-  oneWay: false,
   doc: 'Reads committed record batches. Parks up to maxWaitMs until minBytes are available.',
   request: struct({
     maxWaitMs: integer(0, 300_000),
@@ -135,7 +190,7 @@ export const fetch = defineApi({
   ],
 })
 
-export const logPositionSchema = /* @__PURE__ */ struct({
+export const logPositionSchema = struct({
   /** The offset after a record. */
   offset: offsetSchema,
   /** The leader epoch of that record; -1 if unknown. */
@@ -149,7 +204,6 @@ export const read = defineApi({
   version: 1,
   caller: 'client',
   servedBy: 'broker',
-  oneWay: false,
   doc: 'Reads committed records of one partition from any replica, once that replica has the records that a token names.',
   request: struct({
     topicId: topicIdSchema,
@@ -214,5 +268,86 @@ export const read = defineApi({
     'SERVER_BUSY',
     'BROKER_FENCED',
     'INVALID_REQUEST',
+  ],
+})
+
+/** The log start offset, the high watermark, or the first record at or after a time. */
+export const offsetSpecSchema = union({
+  earliest: struct({}),
+  latest: struct({
+    /** Go back this many records, as a consumer would get them. */
+    minus: optional(offsetSchema),
+    /** Take the offset at which the log ended after the last recovery of the cluster, if that is lower. `minus` counts from there. */
+    atRecovery: optional(boolean()),
+  }),
+  timestamp: struct({ timestampMs: integer(0, Number.MAX_SAFE_INTEGER) }),
+})
+
+/** Moves from an offset by a number of records, as a consumer would get them. It stays between the log start and the high watermark. */
+export const shiftSchema = struct({
+  fromOffset: offsetSchema,
+  /** The shift ends here at the latest, and goes backward if this is below `fromOffset`. */
+  untilOffset: offsetSchema,
+  count: offsetSchema,
+})
+
+export const listOffsets = defineApi({
+  key: 2,
+  name: 'list-offsets',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  doc: 'Finds offsets in partitions that this broker leads, and returns the bounds of their logs.',
+  request: struct({
+    partitions: list(
+      struct({
+        topicId: topicIdSchema,
+        partition: partitionIndexSchema,
+        currentLeaderEpoch: leaderEpochOrNoneSchema,
+        spec: offsetSpecSchema,
+        /** Requests `epochEndOffset` for this leader epoch. */
+        endOfEpoch: optional(leaderEpochSchema),
+        /** Requests the offset to which this shift leads, instead of that of `spec`. */
+        shift: optional(shiftSchema),
+      }),
+      PARTITIONS_PER_REQUEST_MAX,
+    ),
+    /** With read_committed, the default, the last stable offset takes the place of the high watermark, also in the response. */
+    isolation: isolationSchema,
+  }),
+  response: struct({
+    /** In the order of the request. */
+    partitions: list(
+      struct({
+        error: errorOrNoneSchema,
+        /** null if no committed record has this timestamp or a later one. */
+        offset: nullable(offsetSchema),
+        leaderEpoch: leaderEpochSchema,
+        logStartOffset: offsetSchema,
+        highWatermark: offsetSchema,
+        logEndOffset: offsetSchema,
+        /** Every transaction with a record below it has ended. Sent only if it is below `highWatermark`. */
+        lastStableOffset: optional(offsetSchema),
+        /** With `lastStableOffset`: the transaction that holds it back. */
+        openTransaction: optional(openTransactionSchema),
+        /** Where the epochs after `endOfEpoch` begin; the log end offset if there are none. */
+        epochEndOffset: optional(offsetSchema),
+        /**
+         * How far the leader has counted; sent for a `shift`, and for a `minus` that is not complete. If the count is not complete, because a
+         * request may read only so much, `offset` takes the remaining offsets for records.
+         */
+        counted: optional(struct({ offset: offsetSchema, records: offsetSchema, isComplete: boolean() })),
+      }),
+      PARTITIONS_PER_REQUEST_MAX,
+    ),
+  }),
+  errors: [
+    'UNKNOWN_TOPIC_ID',
+    'NOT_LEADER_OR_FOLLOWER',
+    'FENCED_LEADER_EPOCH',
+    'UNKNOWN_LEADER_EPOCH',
+    'OFFSET_NOT_AVAILABLE',
+    'BROKER_FENCED',
   ],
 })

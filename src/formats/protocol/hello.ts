@@ -1,6 +1,7 @@
 // The handshake that opens every connection. A client or a node sends `hello`, and learns the server's identity and API versions. A node
 // that connects as a peer (a member of the same cluster) also sends a nonce. The server proves in its response that it knows the cluster
-// secret, and the caller then proves the same with `authenticate`.
+// secret, and the caller then proves the same with `authenticate`. A client authenticates with `log-in` instead, which carries one SASL
+// message in each direction.
 //
 // A forced recovery starts a new history under the same cluster id (ADR 68). Peers exchange `recoveryId`, so that a node from before the
 // recovery cannot join the recovered cluster.
@@ -21,7 +22,11 @@ import {
   nodeIdSchema,
   recoveryIdSchema,
 } from '../../model/id-schemas.ts'
-import { GROUP_NAME_MAX_CHARACTERS, QUORUM_MEMBERS_MAX } from '../../model/limits.ts'
+import {
+  GROUP_NAME_MAX_CHARACTERS,
+  LOGIN_TOKEN_MAX_CHARACTERS,
+  QUORUM_MEMBERS_MAX,
+} from '../../model/limits.ts'
 import { defineApi } from './api.ts'
 
 export const NONCE_BYTES = 32
@@ -49,7 +54,6 @@ export const hello = defineApi({
   version: 0,
   caller: 'anyone',
   servedBy: 'node',
-  oneWay: false,
   doc: 'Opens a connection: exchanges versions, cluster and node ids. A peer also sends its claimed identity.',
   request: struct({
     /** Software and version of the caller. A node refuses a release of Vltava that is too old. */
@@ -100,7 +104,6 @@ export const authenticate = defineApi({
   version: 0,
   caller: 'client',
   servedBy: 'node',
-  oneWay: false,
   doc: 'Proves the cluster secret: HMAC-SHA256 over both nonces, the cluster id, both node ids and incarnations.',
   request: struct({
     mac: bytes(PROOF_BYTES, PROOF_BYTES),
@@ -112,4 +115,30 @@ export const authenticate = defineApi({
     voters: optional(list(struct({ nodeId: nodeIdSchema, url: text(500) }), QUORUM_MEMBERS_MAX)),
   }),
   errors: ['AUTHENTICATION_FAILED', 'INVALID_REQUEST', 'INCONSISTENT_CLUSTER_ID', 'UNSUPPORTED_VERSION'],
+})
+
+/** A SASL message; large enough for an auth token plus its framing. */
+const messageSchema = text(LOGIN_TOKEN_MAX_CHARACTERS + 768)
+
+export const logIn = defineApi({
+  key: 100,
+  name: 'log-in',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'node',
+  doc: 'One step of the SASL exchange that the hello announced, or of a re-authentication. An error closes the connection.',
+  request: struct({
+    /** SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or PLAIN; the same in each step. */
+    mechanism: text(20),
+    /** The client's next SASL message, as defined by the mechanism's RFC. */
+    message: messageSchema,
+  }),
+  response: struct({
+    /** The server's next SASL message; empty if the mechanism has none. */
+    message: messageSchema,
+    /** After the last step: time until the node closes the connection unless the client re-authenticates. null for no expiry. */
+    lifetimeMs: nullable(integer(1, Number.MAX_SAFE_INTEGER)),
+  }),
+  errors: ['SASL_AUTHENTICATION_FAILED', 'LOGIN_UNAVAILABLE', 'SERVER_BUSY'],
 })

@@ -1,5 +1,5 @@
 // The requests that write records. A producer sends `produce` to partition leaders. An idempotent producer first gets its id from any
-// broker with `init-producer-id`. A broker hands out ids from a block, and requests the next block from the active controller.
+// broker with `init-producer-id`.
 import {
   boolean,
   integer,
@@ -13,7 +13,6 @@ import {
 import {
   leaderEpochOrNoneSchema,
   leaderEpochSchema,
-  metadataOffsetSchema,
   nodeIdSchema,
   offsetSchema,
   partitionIndexSchema,
@@ -25,8 +24,7 @@ import {
   REPLICAS_MAX,
   TRANSACTIONAL_ID_MAX_CHARACTERS,
 } from '../../model/limits.ts'
-import { defineApi } from './api.ts'
-import { errorOrNoneSchema } from './error-schema.ts'
+import { defineApi, errorOrNoneSchema } from './api.ts'
 
 export const produce = defineApi({
   key: 0,
@@ -35,7 +33,6 @@ export const produce = defineApi({
   version: 0,
   caller: 'client',
   servedBy: 'broker',
-  oneWay: false,
   doc: 'Appends record batches to partitions that this broker leads. The payload holds the batches of each partition.',
   request: struct({
     /** When to respond. 0: never. 1: once the leader has written the batches. -1 (all): once the high watermark covers them. */
@@ -132,7 +129,6 @@ export const initProducerId = defineApi({
   version: 0,
   caller: 'client',
   servedBy: 'broker',
-  oneWay: false,
   doc: 'Allocates a producer id that is unique in the cluster. A broker that supports this API deduplicates batches.',
   request: struct({}),
   response: struct({
@@ -142,21 +138,4 @@ export const initProducerId = defineApi({
     expirationMs: integer(1, Number.MAX_SAFE_INTEGER),
   }),
   errors: ['BROKER_FENCED', 'REQUEST_TIMED_OUT', 'UNSUPPORTED_VERSION'],
-})
-
-export const allocateProducerIds = defineApi({
-  key: 67,
-  name: 'allocate-producer-ids',
-  effect: 'change',
-  version: 0,
-  caller: 'peer',
-  servedBy: 'controller',
-  oneWay: false,
-  doc: 'Gives a broker another block of producer ids, after it has used up the block of its registration.',
-  request: struct({}),
-  response: struct({
-    /** The number of the allocated block of producer ids: the metadata offset of the record that grants it. */
-    block: metadataOffsetSchema,
-  }),
-  errors: ['NOT_CONTROLLER', 'REQUEST_TIMED_OUT', 'SERVER_BUSY', 'UNSUPPORTED_VERSION'],
 })

@@ -6,7 +6,6 @@ import {
   nullable,
   struct,
   text,
-  union,
   withFallback,
   withOmittedFallback,
 } from '../../base/schema.ts'
@@ -15,8 +14,8 @@ import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../../model/limits.ts'
 import { defineApi } from './api.ts'
 
 /** Allows overlong names, so that they get a specific error instead of a schema error. */
-const uncheckedName = text(1_000)
-const int32 = integer(-2_147_483_648, 2_147_483_647)
+export const uncheckedNameSchema = text(1_000)
+export const int32Schema = integer(-2_147_483_648, 2_147_483_647)
 export const configListSchema = list(struct({ name: text(200), value: text(1_000) }), 100)
 
 export const createTopic = defineApi({
@@ -27,17 +26,16 @@ export const createTopic = defineApi({
   caller: 'client',
   servedBy: 'controller through any broker',
   respondsAfterApply: true,
-  oneWay: false,
   doc: 'Creates a topic. Forwarded to the active controller.',
   request: struct({
-    name: uncheckedName,
-    partitions: int32,
+    name: uncheckedNameSchema,
+    partitions: int32Schema,
     /** Replicas without the observers. null: default.replication.factor, or else min(3, registered brokers that are not needed for observers). */
-    replicationFactor: nullable(int32),
+    replicationFactor: nullable(int32Schema),
     configs: configListSchema,
     timeoutMs: integer(0, 300_000),
     /** Asynchronous replicas of each partition, in addition to the replication factor. */
-    observers: withFallback(int32, 0),
+    observers: withFallback(int32Schema, 0),
     /** Set for auto-creation, which fails with INVALID_CONFIG after a request to create the topic with configs has failed. */
     isAutomatic: withOmittedFallback(boolean(), false),
   }),
@@ -69,13 +67,12 @@ export const createPartitions = defineApi({
   caller: 'client',
   servedBy: 'controller through any broker',
   respondsAfterApply: true,
-  oneWay: false,
   doc: 'Adds partitions to a topic. Forwarded to the active controller.',
   request: struct({
     /** The name of the topic. */
-    topic: uncheckedName,
+    topic: uncheckedNameSchema,
     /** The new total number of partitions. If the topic already has that many, nothing changes. */
-    partitions: int32,
+    partitions: int32Schema,
     timeoutMs: integer(0, 300_000),
   }),
   response: struct({
@@ -102,9 +99,8 @@ export const deleteTopic = defineApi({
   caller: 'client',
   servedBy: 'controller through any broker',
   respondsAfterApply: true,
-  oneWay: false,
   doc: 'Deletes a topic and its data on every replica. Forwarded to the active controller.',
-  request: struct({ name: uncheckedName, timeoutMs: integer(0, 300_000) }),
+  request: struct({ name: uncheckedNameSchema, timeoutMs: integer(0, 300_000) }),
   response: struct({ topicId: topicIdSchema, metadataOffset: metadataOffsetSchema }),
   errors: [
     'UNKNOWN_TOPIC_OR_PARTITION',
@@ -112,61 +108,5 @@ export const deleteTopic = defineApi({
     'POLICY_VIOLATION',
     'NOT_CONTROLLER',
     'REQUEST_TIMED_OUT',
-  ],
-})
-
-const replicaLists = nullable(list(list(int32, REPLICAS_MAX), PARTITIONS_PER_TOPIC_MAX))
-
-// A broker sends this request to the active controller for a Kafka client. It has options that the create and delete APIs lack, such as
-// `validateOnly`.
-export const changeTopic = defineApi({
-  key: 48,
-  name: 'change-topic',
-  effect: 'change',
-  version: 0,
-  caller: 'peer',
-  servedBy: 'controller',
-  respondsAfterApply: true,
-  oneWay: false,
-  doc: "Creates, grows or deletes a topic with the options of Kafka's protocol.",
-  request: struct({
-    /** The change to make. */
-    change: union({
-      /** Creates a topic. */
-      create: struct({
-        name: uncheckedName,
-        /** The number of partitions. */
-        partitions: int32,
-        replicationFactor: nullable(int32),
-        configs: configListSchema,
-        /** The replicas of each partition; null: the controller places them. */
-        assignments: replicaLists,
-      }),
-      /** Adds partitions to a topic; at least one. */
-      grow: struct({
-        /** The name of the topic. */
-        topic: uncheckedName,
-        /** The new total number of partitions. */
-        partitions: int32,
-        /** The replicas of each new partition; null: the controller places them. */
-        assignments: replicaLists,
-      }),
-      /** Deletes a topic by id. */
-      delete: struct({ topicId: topicIdSchema }),
-    }),
-    /** Validates the change without applying it. */
-    validateOnly: boolean(),
-    timeoutMs: integer(0, 300_000),
-  }),
-  response: struct({
-    metadataOffset: metadataOffsetSchema,
-    /** The new topic; null for other changes. */
-    created: nullable(struct({ topicId: topicIdSchema, replicationFactor: integer(1, REPLICAS_MAX) })),
-  }),
-  errors: [
-    ...createTopic.errors,
-    'INVALID_REPLICA_ASSIGNMENT',
-    'UNKNOWN_TOPIC_OR_PARTITION',
-    'UNKNOWN_TOPIC_ID',
   ],
 })

@@ -10,11 +10,15 @@ import { messageWithCauses } from '../../base/error-causes.ts'
 import type { Log } from '../../base/log.ts'
 import type { Schema } from '../../base/schema.ts'
 import { isError } from '../../base/type-checks.ts'
-import type { AnyApi, RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import { DETAIL_MAX_CHARACTERS } from '../../formats/protocol/error-schema.ts'
-import { decodeErrorMessage, decodeResponseBody, encodeBody } from '../../formats/protocol/wire/codec.ts'
-import { CONTROL_MESSAGE_API_KEY } from '../../formats/protocol/wire/control-messages.ts'
 import {
+  type AnyApi,
+  DETAIL_MAX_CHARACTERS,
+  type RequestOf,
+  type ResponseOf,
+} from '../../formats/protocol/api.ts'
+import { decodeErrorMessage, decodeResponseBody } from '../../formats/protocol/wire/codec.ts'
+import {
+  CONTROL_MESSAGE_API_KEY,
   decodeFrame,
   encodeFrame,
   FRAME_KIND,
@@ -423,7 +427,7 @@ export class Connection {
   #encodeAndSend<T>(schema: Schema<T>, frame: OutgoingFrame<T>, payload?: readonly Uint8Array[]): boolean {
     return this.#send(
       this.codecs?.encodeFrame(schema, frame, payload) ??
-        encodeFrame({ ...frame, body: encodeBody(schema, frame.body) }, payload),
+        encodeFrame({ ...frame, body: schema.encode(frame.body) }, payload),
     )
   }
 

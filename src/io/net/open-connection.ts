@@ -7,7 +7,6 @@ import type { Log } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { authenticate, CLIENT_ID_DEFAULT, hello } from '../../formats/protocol/hello.ts'
-import { encodeBody } from '../../formats/protocol/wire/codec.ts'
 import { encodeFrame, FRAME_KIND } from '../../formats/protocol/wire/frame.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, NodeId } from '../../model/ids.ts'
@@ -119,7 +118,7 @@ function encodeClientHello(options: OpenOptions): Uint8Array {
     apiVersion: hello.version,
     correlationId: FIRST_CORRELATION_ID,
     errorCode: 0,
-    body: encodeBody(hello.request, helloRequest(options, null)),
+    body: hello.request.encode(helloRequest(options, null)),
   })[0]!
 }
 

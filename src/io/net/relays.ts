@@ -5,7 +5,7 @@
 
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
-import { closeRelay, openRelay, relayMessage } from '../../formats/protocol/relay.ts'
+import { closeRelay, openRelay, relayMessage } from '../../formats/protocol/peer/partial-failures.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { MESSAGE_MAX_BYTES, OUTPUT_BUFFER_MAX_BYTES, RELAYS_PER_CONNECTION_MAX } from '../../model/limits.ts'

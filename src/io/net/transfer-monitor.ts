@@ -4,14 +4,16 @@
 // direction, and the `ControlMessageHandler` exchanges the pings and reports that it needs.
 import type { Clock } from '../../base/clock.ts'
 import type { Wire } from '../../base/schema.ts'
-import { decodeWire, encodeBody } from '../../formats/protocol/wire/codec.ts'
+import { decodeWire } from '../../formats/protocol/wire/codec.ts'
 import {
   CONTROL_MESSAGE_API_KEY,
   chunksFollowSchema,
+  encodeFrame,
+  FRAME_KIND,
+  type Frame,
   pingSchema,
   progressReportSchema,
-} from '../../formats/protocol/wire/control-messages.ts'
-import { encodeFrame, FRAME_KIND, type Frame } from '../../formats/protocol/wire/frame.ts'
+} from '../../formats/protocol/wire/frame.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { KEEPALIVE_INTERVAL_MS } from '../../model/limits.ts'
 import { EARLY_HELLO_SUBPROTOCOL } from './early-hello.ts'
@@ -337,7 +339,7 @@ export class ControlMessageHandler implements LivenessSignals {
     let messageBytes = 0
     for (const part of parts) messageBytes += part.length
     if (this.#sendsChunks && messageBytes >= CHUNKING_THRESHOLD_BYTES) {
-      this.send(controlFrame(FRAME_KIND.oneWay, 0, encodeBody(chunksFollowSchema, { messageBytes })))
+      this.send(controlFrame(FRAME_KIND.oneWay, 0, chunksFollowSchema.encode({ messageBytes })))
       for (const chunk of splitIntoChunks(parts, messageBytes)) channel.send(chunk)
     } else if (this.monitor.sentBytes > 0 || channel.subprotocol !== EARLY_HELLO_SUBPROTOCOL) {
       // Skip the first message if it is a hello that went with the upgrade request. Both ends still count its bytes.
@@ -412,7 +414,7 @@ export class ControlMessageHandler implements LivenessSignals {
   }
 
   #sendReceivedBytes(correlationId: number, partialBytes: number): void {
-    const body = encodeBody(progressReportSchema, {
+    const body = progressReportSchema.encode({
       receivedBytes: this.#completedMessageBytes + partialBytes,
     })
     this.#options.sendMessage(controlFrame(FRAME_KIND.response, correlationId, body))
@@ -430,7 +432,7 @@ export class ControlMessageHandler implements LivenessSignals {
     const { sendMessage, nextCorrelationId } = this.#options
     const correlationId = nextCorrelationId()
     this.#hasRequestedChunks = this.#wantsChunks
-    const body = encodeBody(pingSchema, { wantsChunks: this.#hasRequestedChunks })
+    const body = pingSchema.encode({ wantsChunks: this.#hasRequestedChunks })
     return sendMessage(controlFrame(FRAME_KIND.request, correlationId, body)) ? correlationId : null
   }
 }

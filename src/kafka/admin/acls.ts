@@ -4,7 +4,7 @@
 import { groupBy } from '../../base/group-by.ts'
 import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../formats/kafka-wire/apis/acls.ts'
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
-import { createAcls, deleteAcls } from '../../formats/protocol/security/access-admin.ts'
+import { createAcls, deleteAcls } from '../../formats/protocol/security.ts'
 import {
   ACL_OPERATIONS,
   ACL_PATTERNS,

@@ -4,15 +4,16 @@
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import { describeQueue, listQueues } from '../../formats/protocol/queues/queue-admin.ts'
 import {
   describeOrderRisk,
+  describeQueue,
   describeUncheckedOrder,
+  listQueues,
   ORDER_CHECK_CONCURRENCY,
   ORDER_CHECK_TIMEOUT_MS,
   orderedBacklogs,
   type TopicGrowth,
-} from '../../formats/protocol/queues/queue-order.ts'
+} from '../../formats/protocol/queue-admin.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 

@@ -1,6 +1,6 @@
 import { alterClientQuotasApi, describeClientQuotasApi } from '../../formats/kafka-wire/apis/users.ts'
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
-import { alterQuotas } from '../../formats/protocol/security/access-admin.ts'
+import { alterQuotas } from '../../formats/protocol/security.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
   QUOTA_DEFAULT,

@@ -11,8 +11,11 @@ import {
   listPartitionReassignmentsApi,
 } from '../../formats/kafka-wire/apis/replicas.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
-import { electLeaders } from '../../formats/protocol/elect-leaders.ts'
-import { alterPartitionReassignments, listPartitionReassignments } from '../../formats/protocol/reassign.ts'
+import { electLeaders } from '../../formats/protocol/elections.ts'
+import {
+  alterPartitionReassignments,
+  listPartitionReassignments,
+} from '../../formats/protocol/reassignments.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { REPLICAS_MAX } from '../../model/limits.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'

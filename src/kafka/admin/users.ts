@@ -7,7 +7,7 @@ import {
   describeUserScramCredentialsApi,
 } from '../../formats/kafka-wire/apis/users.ts'
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
-import { alterUser } from '../../formats/protocol/security/access-admin.ts'
+import { alterUser } from '../../formats/protocol/security.ts'
 import { keysFromSaltedPassword, SCRAM_HASHES } from '../../io/net/scram-keys.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {

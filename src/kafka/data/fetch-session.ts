@@ -7,7 +7,7 @@
 //
 // A request visits only the partitions that it lists, and those for which the previous response had records or an error.
 import type { PartitionData } from '../../broker/fetch/fetch-data.ts'
-import { needsNewFetchOffset } from '../../formats/protocol/fetch-session.ts'
+import { needsNewFetchOffset } from '../../formats/protocol/fetch-session-reader.ts'
 import { PartitionMap, type TopicPartition } from '../../model/ids.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
 import {

@@ -1,7 +1,7 @@
 import type { PartitionAppend } from '../../broker/requests/produce-handler.ts'
 import { PRODUCE_TOPIC_IDS_VERSION, produceApi } from '../../formats/kafka-wire/apis/produce.ts'
 import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
-import type { WireError } from '../../formats/protocol/error-schema.ts'
+import type { WireError } from '../../formats/protocol/api.ts'
 import {
   baseTimestampOf,
   batchSizeOf,

@@ -1,6 +1,6 @@
 import type { KafkaApi } from '../../formats/kafka-wire/codec/api.ts'
 import type { Field } from '../../formats/kafka-wire/codec/types.ts'
-import type { WireError } from '../../formats/protocol/error-schema.ts'
+import type { WireError } from '../../formats/protocol/api.ts'
 import type { PermissionCheck } from '../../security/acl/actions.ts'
 import type { Permissions } from '../../security/acl/permissions.ts'
 import type { KafkaCall, KafkaHandler } from '../serving/call.ts'

@@ -1,7 +1,7 @@
 // Maps errors to Kafka's codes. Clients treat an unknown code as fatal, and Java throws on one that it does not expect from the
 // API. So each transient error must become a code that clients retry for that kind of request.
 import { toPartitionError } from '../../broker/common/partition-error.ts'
-import type { WireError } from '../../formats/protocol/error-schema.ts'
+import type { WireError } from '../../formats/protocol/api.ts'
 import { ERRORS, type ErrorName, errorNameForCode } from '../../model/errors.ts'
 
 /** Native error codes below this equal Kafka's. */

@@ -7,7 +7,7 @@
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import type { Field } from '../../formats/kafka-wire/codec/types.ts'
-import type { WireError } from '../../formats/protocol/error-schema.ts'
+import type { WireError } from '../../formats/protocol/api.ts'
 import type { Action, PermissionCheck, TopicRef } from '../../security/acl/actions.ts'
 import type { Permissions } from '../../security/acl/permissions.ts'
 import type { EntryResult, KafkaError } from './kafka-errors.ts'

@@ -1,5 +1,5 @@
 // Maps the broker's errors to the codes that Kafka's share consumers expect in ShareFetch and ShareAcknowledge.
-import type { WireError } from '../../formats/protocol/error-schema.ts'
+import type { WireError } from '../../formats/protocol/api.ts'
 import { KAFKA_ERRORS, type KafkaError, toKafkaError } from '../serving/kafka-errors.ts'
 
 /** Java's share consumer throws IllegalStateException for a code that it does not expect in a fetched partition. */

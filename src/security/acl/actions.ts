@@ -1,7 +1,7 @@
 // The table of actions. An action is a kind of client operation, with the permission that it requires (the same as in Apache Kafka) and its
 // quota class. A native API and its Kafka counterpart share one action, so they cannot drift apart.
 import type { Operation } from '../../core/security/operations.ts'
-import type { WireError } from '../../formats/protocol/error-schema.ts'
+import type { WireError } from '../../formats/protocol/api.ts'
 import type { QuotaClass } from '../../io/net/router.ts'
 import type { TopicId } from '../../model/ids.ts'
 import type { Permissions } from './permissions.ts'

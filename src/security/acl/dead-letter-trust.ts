@@ -4,7 +4,7 @@
 // a choice, but not the access that it would gain by it.
 
 import type { RequestOf } from '../../formats/protocol/api.ts'
-import type { checkReplay } from '../../formats/protocol/security/check-replay.ts'
+import type { checkReplay } from '../../formats/protocol/security.ts'
 import { deadLetterTopicName, retryTopicName, sourcesInName } from '../../model/queues/dead-letter-format.ts'
 import type { Authorizer } from './authorizer.ts'
 

@@ -4,8 +4,14 @@
 // A policy names an *action*, the kind of operation that the API performs, which determines the permission and the quota class. The
 // action's *target* is the resource that a request names, such as a topic.
 import { assert } from '../../base/assert.ts'
-import type { AnyApi, PeerApi, RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
-import { fromWireError, type WireError } from '../../formats/protocol/error-schema.ts'
+import {
+  type AnyApi,
+  fromWireError,
+  type PeerApi,
+  type RequestOf,
+  type ResponseOf,
+  type WireError,
+} from '../../formats/protocol/api.ts'
 import type { OutgoingMessage } from '../../io/net/connection.ts'
 import type { Call, Handler, HandlerResult, Router } from '../../io/net/router.ts'
 import type { TopicId } from '../../model/ids.ts'

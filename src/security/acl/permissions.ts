@@ -11,7 +11,7 @@ import {
   type Operation,
   operationBitsOfScopes,
 } from '../../core/security/operations.ts'
-import { type WireError, wireError } from '../../formats/protocol/error-schema.ts'
+import { type WireError, wireError } from '../../formats/protocol/api.ts'
 import { type Acl, type AclResource, CLUSTER_RESOURCE_NAME } from '../../model/acls.ts'
 import { isProgressGroup, OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { TopicId } from '../../model/ids.ts'

@@ -1,8 +1,8 @@
 // Authenticates the clients of the native protocol. It creates a connection's login session at its `hello`, and serves `log-in` and
 // `create-token`.
 import type { ResponseOf } from '../../formats/protocol/api.ts'
-import { createToken } from '../../formats/protocol/security/create-token.ts'
-import { logIn } from '../../formats/protocol/security/login.ts'
+import { logIn } from '../../formats/protocol/hello.ts'
+import { createToken } from '../../formats/protocol/security.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { type ClientAdmission, HANDSHAKE_STEP } from '../../io/net/handshake.ts'
 import type { Call, Router } from '../../io/net/router.ts'

@@ -20,8 +20,8 @@ import {
   surveyLags,
   surveyLogs,
   surveyTopics,
-} from '../../formats/protocol/surveys/surveys.ts'
-import { surveyTraffic } from '../../formats/protocol/surveys/traffic.ts'
+  surveyTraffic,
+} from '../../formats/protocol/surveys.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import { isIncludedInLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
 import { hostedReplicasMax } from '../../model/memory-budgets.ts'

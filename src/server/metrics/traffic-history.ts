@@ -10,7 +10,7 @@ import {
   TRAFFIC_COUNTERS,
   type Traffic,
   type TrafficStep,
-} from '../../formats/protocol/surveys/traffic.ts'
+} from '../../formats/protocol/surveys.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { TopicId } from '../../model/ids.ts'

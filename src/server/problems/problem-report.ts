@@ -5,7 +5,7 @@ import {
   PROBLEM_TEXT_MAX_CHARACTERS,
   PROBLEMS_PER_RESPONSE_MAX,
   type ReportedProblem,
-} from '../../formats/protocol/surveys/problems.ts'
+} from '../../formats/protocol/surveys.ts'
 import type { NodeId } from '../../model/ids.ts'
 import {
   compareSeverities,

@@ -8,11 +8,7 @@ import type { BrokerNode } from '../../broker/broker-node.ts'
 import { type ControllerAddress, knownControllers } from '../../broker/cluster/controller-channel.ts'
 import type { ConnectPeer } from '../../broker/common/broker-environment.ts'
 import { isStandbyNode } from '../../core/metadata/cluster-image.ts'
-import {
-  fromReportedProblem,
-  type ReportedProblem,
-  surveyProblems,
-} from '../../formats/protocol/surveys/problems.ts'
+import { fromReportedProblem, type ReportedProblem, surveyProblems } from '../../formats/protocol/surveys.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import type { NodeId, TopicId } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'

@@ -4,7 +4,7 @@
 import { VERSION } from '../../base/version.ts'
 import { type ClusterImage, isStandbyNode } from '../../core/metadata/cluster-image.ts'
 import { findLaterRecovery, type RunningNode } from '../../core/metadata/recovery/compare-copies.ts'
-import { describeCopy } from '../../formats/protocol/describe-copy.ts'
+import { describeCopy } from '../../formats/protocol/cluster-admin.ts'
 import { type LogIn, type OpenedConnection, openConnection } from '../../io/net/open-connection.ts'
 import { Router } from '../../io/net/router.ts'
 import { type TlsCredentials, tlsFailureCause } from '../../io/net/tls.ts'

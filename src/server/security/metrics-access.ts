@@ -3,7 +3,7 @@
 import { assert } from '../../base/assert.ts'
 import type { StaticSettings } from '../../core/metadata/settings/current-settings.ts'
 import { authenticationFailed, buildOAuthBearerMessage } from '../../core/security/sasl-messages.ts'
-import { fromWireError } from '../../formats/protocol/error-schema.ts'
+import { fromWireError } from '../../formats/protocol/api.ts'
 import type { HttpRequest, HttpResponse } from '../../io/net/transport.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Login } from '../../model/login.ts'

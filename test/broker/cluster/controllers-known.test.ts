@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { ControllerChannel, knownControllers } from '../../../src/broker/cluster/controller-channel.ts'
 import { EMPTY_IMAGE } from '../../../src/core/metadata/cluster-image.ts'
-import { describeQuorum } from '../../../src/formats/protocol/quorum-admin.ts'
+import { describeQuorum } from '../../../src/formats/protocol/cluster-admin.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { id128, registered } from '../../core/metadata/cluster-fixture.ts'
 import { testContext } from '../test-context.ts'

@@ -6,7 +6,7 @@ import { type ImageChange, MetadataFollower } from '../../../src/broker/cluster/
 import { encodeSnapshot } from '../../../src/controller/metadata-snapshots.ts'
 import type { ClusterImage } from '../../../src/core/metadata/cluster-image.ts'
 import { metadataBatchSchema } from '../../../src/core/metadata/metadata-records.ts'
-import { fetchMetadata, fetchSnapshot } from '../../../src/formats/protocol/broker-lifecycle.ts'
+import { fetchMetadata, fetchSnapshot } from '../../../src/formats/protocol/peer/broker-lifecycle.ts'
 import { encodeWire } from '../../../src/formats/protocol/wire/codec.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { VltavaError } from '../../../src/model/errors.ts'

@@ -9,7 +9,7 @@ import type { RequestOf } from '../../../src/formats/protocol/api.ts'
 import {
   HIGH_WATERMARK_DELAY_MAX_MS,
   type replicaFetch,
-} from '../../../src/formats/protocol/replica-fetch.ts'
+} from '../../../src/formats/protocol/peer/replication.ts'
 import { baseOffsetOf } from '../../../src/formats/record/batch-format.ts'
 import type { Connection } from '../../../src/io/net/connection.ts'
 import { PendingResponse } from '../../../src/io/net/pending-response.ts'

@@ -16,10 +16,10 @@ import { FetchHandler, type FetchStrategy } from '../../../src/broker/fetch/fetc
 import { BrokerFetchSession } from '../../../src/broker/fetch/fetch-sessions.ts'
 import { ResponseMemoryBudget } from '../../../src/broker/fetch/response-memory-budget.ts'
 import { ParkedFetches } from '../../../src/broker/partition/delayed-requests.ts'
-import { wireError } from '../../../src/formats/protocol/error-schema.ts'
-import { needsNewFetchOffset } from '../../../src/formats/protocol/fetch-session.ts'
+import { wireError } from '../../../src/formats/protocol/api.ts'
 import {
   FetchSessionReader,
+  needsNewFetchOffset,
   type SessionRequest,
 } from '../../../src/formats/protocol/fetch-session-reader.ts'
 import type { Connection } from '../../../src/io/net/connection.ts'

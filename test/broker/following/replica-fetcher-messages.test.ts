@@ -6,7 +6,7 @@ import { ReassignmentThrottle } from '../../../src/broker/following/reassignment
 import { ReplicaFetcher } from '../../../src/broker/following/replica-fetcher.ts'
 import type { Partition } from '../../../src/broker/partition/partition.ts'
 import type { RequestOf } from '../../../src/formats/protocol/api.ts'
-import type { replicaFetch } from '../../../src/formats/protocol/replica-fetch.ts'
+import type { replicaFetch } from '../../../src/formats/protocol/peer/replication.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
 import { stamped, TOPIC_ID } from '../../io/storage/fixtures.ts'

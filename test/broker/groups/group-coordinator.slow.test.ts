@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import { alterConfigs } from '../../../src/formats/protocol/configs.ts'
-import { deleteRecords } from '../../../src/formats/protocol/delete-records.ts'
-import { deleteGroup, listGroups } from '../../../src/formats/protocol/groups/group-admin.ts'
+import { deleteGroup, listGroups } from '../../../src/formats/protocol/group-admin.ts'
 import {
+  commitPositions,
   findCoordinator,
   groupHeartbeat,
   leaveGroup,
-} from '../../../src/formats/protocol/groups/membership.ts'
-import { commitPositions } from '../../../src/formats/protocol/groups/positions.ts'
+} from '../../../src/formats/protocol/groups.ts'
+import { deleteRecords } from '../../../src/formats/protocol/log-admin.ts'
 import { produce } from '../../../src/formats/protocol/produce.ts'
 import { BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
 import { forEachBatch } from '../../../src/formats/record/batch-reader.ts'

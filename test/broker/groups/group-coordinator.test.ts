@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { commitPositions, fetchPositions } from '../../../src/formats/protocol/groups/positions.ts'
+import { commitPositions, fetchPositions } from '../../../src/formats/protocol/groups.ts'
 import { expectRefusal, groupId, WiredGroup } from './wired-group.ts'
 
 describe('failover', () => {

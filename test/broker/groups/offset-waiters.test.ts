@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { AWAITED_OFFSETS_MAX } from '../../../src/broker/groups/offset-waiters.ts'
-import { awaitOffsets } from '../../../src/formats/protocol/groups/await-offsets.ts'
+import { awaitOffsets } from '../../../src/formats/protocol/groups.ts'
 import { groupId, Wire, WiredGroup } from './wired-group.ts'
 
 it('await-offsets: the budget is used up -> further requests do not wait, until a connection closes', async () => {

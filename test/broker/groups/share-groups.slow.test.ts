@@ -1,17 +1,20 @@
 import { expect, it } from 'vitest'
-import type { AnyApi, RequestOf, ResponseOf } from '../../../src/formats/protocol/api.ts'
+import {
+  type AnyApi,
+  fromWireError,
+  type RequestOf,
+  type ResponseOf,
+} from '../../../src/formats/protocol/api.ts'
 import { alterConfigs } from '../../../src/formats/protocol/configs.ts'
-import { fromWireError } from '../../../src/formats/protocol/error-schema.ts'
-import { deleteGroup, listGroups } from '../../../src/formats/protocol/groups/group-admin.ts'
+import { deleteGroup, listGroups } from '../../../src/formats/protocol/group-admin.ts'
+import { loadShareState, writeShareState } from '../../../src/formats/protocol/peer/queues.ts'
 import {
   deleteQueue,
   describeQueue,
   listQueues,
   resetQueue,
-} from '../../../src/formats/protocol/queues/queue-admin.ts'
-import { leaveQueue, queueHeartbeat } from '../../../src/formats/protocol/queues/queue-membership.ts'
-import { shareFetch } from '../../../src/formats/protocol/queues/share-fetch.ts'
-import { loadShareState, writeShareState } from '../../../src/formats/protocol/queues/share-peer-apis.ts'
+} from '../../../src/formats/protocol/queue-admin.ts'
+import { leaveQueue, queueHeartbeat, shareFetch } from '../../../src/formats/protocol/queues.ts'
 import { SHARE_SNAPSHOT_MAX_BYTES } from '../../../src/model/limits.ts'
 import { NO_QUEUE_OPTIONS } from '../../../src/model/queues/queue-policy.ts'
 import { shareStateAt } from '../../../src/model/queues/share-state.ts'

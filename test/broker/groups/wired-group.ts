@@ -3,13 +3,14 @@
 import { expect } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../../../src/formats/protocol/api.ts'
-import { describeGroup } from '../../../src/formats/protocol/groups/group-admin.ts'
+import { describeGroup } from '../../../src/formats/protocol/group-admin.ts'
 import {
+  commitPositions,
+  fetchPositions,
   findCoordinator,
   groupChanged,
   groupHeartbeat,
-} from '../../../src/formats/protocol/groups/membership.ts'
-import { commitPositions, fetchPositions } from '../../../src/formats/protocol/groups/positions.ts'
+} from '../../../src/formats/protocol/groups.ts'
 import type { Connection } from '../../../src/io/net/connection.ts'
 import { openConnection } from '../../../src/io/net/open-connection.ts'
 import { Router } from '../../../src/io/net/router.ts'

@@ -1,6 +1,6 @@
 // A transactional producer of the group "billing". It calls its coordinator directly, without retries.
 import type { BrokerNode } from '../../../src/broker/broker-node.ts'
-import { commitPositions } from '../../../src/formats/protocol/groups/positions.ts'
+import { commitPositions } from '../../../src/formats/protocol/groups.ts'
 import type {
   TransactionalProducerIdentity,
   TransactionMarker,

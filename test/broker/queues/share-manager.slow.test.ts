@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { resetQueue } from '../../../src/formats/protocol/queues/queue-admin.ts'
-import { closeShareSession } from '../../../src/formats/protocol/queues/share-fetch.ts'
+import { resetQueue } from '../../../src/formats/protocol/queue-admin.ts'
+import { closeShareSession } from '../../../src/formats/protocol/queues.ts'
 import { parseDeadLetter } from '../../../src/model/queues/dead-letter-format.ts'
 import { lines } from '../../support/stage.ts'
 import { groupId } from '../groups/wired-group.ts'

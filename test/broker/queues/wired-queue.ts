@@ -1,7 +1,11 @@
 // The queue "billing" on one partition of a virtual cluster, spoken to request by request.
 import type { ConsumerRecord } from '../../../src/client/common/records.ts'
-import { leaveQueue, queueHeartbeat } from '../../../src/formats/protocol/queues/queue-membership.ts'
-import { shareAcknowledge, shareFetch } from '../../../src/formats/protocol/queues/share-fetch.ts'
+import {
+  leaveQueue,
+  queueHeartbeat,
+  shareAcknowledge,
+  shareFetch,
+} from '../../../src/formats/protocol/queues.ts'
 import { errorNameForCode } from '../../../src/model/errors.ts'
 import type { QueueOptions } from '../../../src/model/queues/queue-policy.ts'
 import type { AcknowledgeType } from '../../../src/model/queues/share-state.ts'

@@ -3,7 +3,7 @@
 import { describe, expect, it, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { ProduceHandler } from '../../../src/broker/requests/produce-handler.ts'
-import { fromWireError } from '../../../src/formats/protocol/error-schema.ts'
+import { fromWireError } from '../../../src/formats/protocol/api.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import { UNRESTRICTED } from '../../../src/security/acl/permissions.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { changeTopic } from '../../../src/formats/protocol/topics.ts'
+import { changeTopic } from '../../../src/formats/protocol/peer/metadata-changes.ts'
 import { partitionForKey } from '../../../src/formats/record/key-partition.ts'
 import { TIMER_ROUND_MAX } from '../../../src/model/limits.ts'
 import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'

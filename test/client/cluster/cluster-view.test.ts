@@ -5,9 +5,8 @@ import {
   UNKNOWN_TOPIC_WAIT_MS,
   unknownTopicError,
 } from '../../../src/client/cluster/cluster-view.ts'
-import type { ResponseOf } from '../../../src/formats/protocol/api.ts'
+import { type ResponseOf, wireError } from '../../../src/formats/protocol/api.ts'
 import type { clusterMetadata } from '../../../src/formats/protocol/cluster-metadata.ts'
-import { wireError } from '../../../src/formats/protocol/error-schema.ts'
 import { type ErrorName, VltavaError } from '../../../src/model/errors.ts'
 
 type Answer = ResponseOf<typeof clusterMetadata>

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import type { RequestOf } from '../../../src/formats/protocol/api.ts'
+import { type RequestOf, wireError } from '../../../src/formats/protocol/api.ts'
 import { clusterMetadata } from '../../../src/formats/protocol/cluster-metadata.ts'
-import { wireError } from '../../../src/formats/protocol/error-schema.ts'
 import { produce } from '../../../src/formats/protocol/produce.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { expectCleanClose, type Harness, makeHarness, numbers, sendAll, watch } from '../harness.ts'

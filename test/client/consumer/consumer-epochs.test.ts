@@ -2,7 +2,7 @@
 // ends.
 import { describe, expect, it } from 'vitest'
 import type { ConsumerProblem } from '../../../src/client/consumer/basic-consumer-options.ts'
-import { wireError } from '../../../src/formats/protocol/error-schema.ts'
+import { wireError } from '../../../src/formats/protocol/api.ts'
 import { fetch } from '../../../src/formats/protocol/fetch.ts'
 import { writeBaseOffsetAndEpoch } from '../../../src/formats/record/batch-format.ts'
 import { NO_SESSION_ANSWER } from '../../formats/protocol/no-session.ts'

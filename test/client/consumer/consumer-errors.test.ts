@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { ConsumerProblem } from '../../../src/client/consumer/basic-consumer-options.ts'
-import { wireError } from '../../../src/formats/protocol/error-schema.ts'
+import { wireError } from '../../../src/formats/protocol/api.ts'
 import { writeBaseOffsetAndEpoch } from '../../../src/formats/record/batch-format.ts'
 import { NO_SESSION_ANSWER } from '../../formats/protocol/no-session.ts'
 import { expectCleanClose, makeHarness, numbers, watch } from '../harness.ts'

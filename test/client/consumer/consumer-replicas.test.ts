@@ -1,7 +1,7 @@
 // Consumers that read from other replicas than the leader: broker 1 leads, broker 2 follows.
 import { describe, expect, it } from 'vitest'
 import type { ConsumerOptions } from '../../../src/client/consumer/consumer-options.ts'
-import { wireError } from '../../../src/formats/protocol/error-schema.ts'
+import { wireError } from '../../../src/formats/protocol/api.ts'
 import type { ErrorName } from '../../../src/model/errors.ts'
 import { NO_SESSION_ANSWER } from '../../formats/protocol/no-session.ts'
 import { expectCleanClose, makeHarness, numbers } from '../harness.ts'

@@ -1,7 +1,7 @@
 // A consumer against fake brokers that fail at random, with a user who reads, pauses and leaves at random.
 import fc from 'fast-check'
 import { expect } from 'vitest'
-import { wireError } from '../../../src/formats/protocol/error-schema.ts'
+import { wireError } from '../../../src/formats/protocol/api.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import type { ErrorName } from '../../../src/model/errors.ts'
 import { NO_SESSION_ANSWER } from '../../formats/protocol/no-session.ts'

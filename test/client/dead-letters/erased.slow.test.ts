@@ -1,7 +1,7 @@
 // How clients treat erased letters and replays, mostly before the brokers have removed them.
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
-import { findErasures } from '../../../src/formats/protocol/keys/erasure-apis.ts'
+import { findErasures } from '../../../src/formats/protocol/erasure.ts'
 import { PermanentError, text, VltavaError } from '../../../src/index.ts'
 import { tap } from '../keys/scene.ts'
 import { startLetters } from './erasure-stage.ts'

@@ -1,6 +1,6 @@
 // A worker of a consumer group keeps a failed record in memory, where no broker can erase it.
 import { describe, expect, it } from 'vitest'
-import { findErasures } from '../../../src/formats/protocol/keys/erasure-apis.ts'
+import { findErasures } from '../../../src/formats/protocol/erasure.ts'
 import { PermanentError, text, VltavaError } from '../../../src/index.ts'
 import { tap } from '../keys/scene.ts'
 import { run } from './stage.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { ResultWriter } from '../../../src/client/typed/workers/job-result-writer.ts'
-import { findJobs } from '../../../src/formats/protocol/queues/queue-jobs.ts'
+import { findJobs } from '../../../src/formats/protocol/queue-jobs.ts'
 import { type AppendReceipt, VltavaError } from '../../../src/index.ts'
 import { expectError, never } from '../../support/promises.ts'
 import { tap } from '../keys/scene.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { append, getKeys } from '../../../src/formats/protocol/keys/key-apis.ts'
+import { append, getKeys } from '../../../src/formats/protocol/keys.ts'
 import { bytes } from '../../../src/index.ts'
 import { errorOf } from '../../support/promises.ts'
 import { connectionLost, numbersOf, playKeys, range, storedValues, tap } from './scene.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { append } from '../../../src/formats/protocol/keys/key-apis.ts'
+import { append } from '../../../src/formats/protocol/keys.ts'
 import { PermanentError } from '../../../src/index.ts'
 import { errorOf, toArray } from '../../support/promises.ts'
 import { increment, playKeys, range, storedValues, tap } from './scene.ts'

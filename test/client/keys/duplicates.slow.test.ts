@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { append } from '../../../src/formats/protocol/keys/key-apis.ts'
+import { append } from '../../../src/formats/protocol/keys.ts'
 import { errorOf } from '../../support/promises.ts'
 import { loseResponse, WRITES, type WriteApi } from './lost-response.ts'
 import { connectionLost, increment, playKeys, tap } from './scene.ts'

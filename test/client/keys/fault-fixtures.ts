@@ -1,4 +1,4 @@
-import { append } from '../../../src/formats/protocol/keys/key-apis.ts'
+import { append } from '../../../src/formats/protocol/keys.ts'
 import { connectionLost, type KeyScene, tap } from './scene.ts'
 
 /** The next append seems lost while another client creates the key. The result deletes the key and lets that attempt arrive. */

@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { KeyLookup } from '../../../src/broker/keys/key-lookup.ts'
-import { confirmLeader } from '../../../src/formats/protocol/keys/confirm-leader.ts'
+import { confirmLeader } from '../../../src/formats/protocol/peer/keys.ts'
 import { errorOf } from '../../support/promises.ts'
 import {
   CONTROLLER,

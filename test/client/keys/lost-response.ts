@@ -1,6 +1,6 @@
 // A write whose first attempt is stored, while the client learns nothing of it.
-import { eraseKeys } from '../../../src/formats/protocol/keys/erasure-apis.ts'
-import { append } from '../../../src/formats/protocol/keys/key-apis.ts'
+import { eraseKeys } from '../../../src/formats/protocol/erasure.ts'
+import { append } from '../../../src/formats/protocol/keys.ts'
 import { connectionLost, type Numbers, tap } from './scene.ts'
 
 export type Write = (topic: Numbers) => Promise<{ readonly duplicate?: boolean }>

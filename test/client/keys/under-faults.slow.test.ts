@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { seededRandom } from '../../../src/base/random.ts'
-import { append, getKeys } from '../../../src/formats/protocol/keys/key-apis.ts'
+import { append, getKeys } from '../../../src/formats/protocol/keys.ts'
 import { text, UNCHANGED } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 import { failureOf, forged } from '../../scenarios/reads/scene.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { wireError } from '../../../src/formats/protocol/error-schema.ts'
-import { append } from '../../../src/formats/protocol/keys/key-apis.ts'
+import { wireError } from '../../../src/formats/protocol/api.ts'
+import { append } from '../../../src/formats/protocol/keys.ts'
 import { errorOf } from '../../support/promises.ts'
 import { delayFirstAttempt } from './fault-fixtures.ts'
 import { connectionLost, playKeys, range, storedValues, tap } from './scene.ts'

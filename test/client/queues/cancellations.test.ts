@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { EarlyCancellations } from '../../../src/client/queues/delivery.ts'
-import { jobsCancelled } from '../../../src/formats/protocol/queues/jobs-cancelled.ts'
+import { jobsCancelled } from '../../../src/formats/protocol/queues.ts'
 import { SHARE_LOCKS_MAX } from '../../../src/model/limits.ts'
 import { type ScriptedQueue, scriptedQueue } from './scripted-queue.ts'
 

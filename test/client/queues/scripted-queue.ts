@@ -1,15 +1,15 @@
 // A queue worker against brokers whose share-fetch and share-acknowledge responses the test writes.
 import { deferred } from '../../../src/base/async/deferred.ts'
-import type { RequestOf } from '../../../src/formats/protocol/api.ts'
-import { wireError } from '../../../src/formats/protocol/error-schema.ts'
-import { findCoordinator } from '../../../src/formats/protocol/groups/membership.ts'
-import { describeQueue } from '../../../src/formats/protocol/queues/queue-admin.ts'
-import { leaveQueue, queueHeartbeat } from '../../../src/formats/protocol/queues/queue-membership.ts'
+import { type RequestOf, wireError } from '../../../src/formats/protocol/api.ts'
+import { findCoordinator } from '../../../src/formats/protocol/groups.ts'
+import { describeQueue } from '../../../src/formats/protocol/queue-admin.ts'
 import {
   closeShareSession,
+  leaveQueue,
+  queueHeartbeat,
   shareAcknowledge,
   shareFetch,
-} from '../../../src/formats/protocol/queues/share-fetch.ts'
+} from '../../../src/formats/protocol/queues.ts'
 import { type QueueRecord, type QueueWorker, type QueueWorkerOptions, text } from '../../../src/index.ts'
 import type { Router } from '../../../src/io/net/router.ts'
 import { type ErrorName, VltavaError } from '../../../src/model/errors.ts'

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import type { SchemaDoc } from '../../../src/base/schema.ts'
 import type { AnyApi } from '../../../src/formats/protocol/api.ts'
-import { changeTopic } from '../../../src/formats/protocol/topics.ts'
+import { changeTopic } from '../../../src/formats/protocol/peer/metadata-changes.ts'
 import { APIS } from '../../../src/formats/protocol/wire/api-table.ts'
-import { CONTROL_MESSAGE_API_KEY } from '../../../src/formats/protocol/wire/control-messages.ts'
+import { CONTROL_MESSAGE_API_KEY } from '../../../src/formats/protocol/wire/frame.ts'
 
 const fieldsOf = ({ fields = [] }: SchemaDoc): readonly string[] => fields.map(({ name }) => name)
 const namesOf = (apis: readonly AnyApi[]): readonly string[] => apis.map(({ name }) => name)

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { needsNewFetchOffset } from '../../../src/formats/protocol/fetch-session.ts'
 import {
   FetchSessionReader,
+  needsNewFetchOffset,
   type SessionRequest,
 } from '../../../src/formats/protocol/fetch-session-reader.ts'
 import { partitionKey, partitionOfKey } from '../../../src/model/ids.ts'

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { fetch } from '../../../src/formats/protocol/fetch.ts'
 import { createTopic } from '../../../src/formats/protocol/topics.ts'
-import { decodeRequestBody, pack } from '../../../src/formats/protocol/wire/codec.ts'
+import { decodeRequestBody } from '../../../src/formats/protocol/wire/codec.ts'
+import { pack } from '../../../src/formats/protocol/wire/msgpack.ts'
 
 /** The protocol lets a client end an array before appended fields. */
 describe('requests without their appended fields', () => {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { surveyBroker } from '../../../src/formats/protocol/surveys/surveys.ts'
+import { surveyBroker } from '../../../src/formats/protocol/surveys.ts'
 
 describe('survey-broker', () => {
   it('a response without its appended fields -> is read, and those only follow the others', () => {

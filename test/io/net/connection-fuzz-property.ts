@@ -3,7 +3,6 @@ import { expect } from 'vitest'
 import { concatBytes } from '../../../src/base/bytes.ts'
 import { hello } from '../../../src/formats/protocol/hello.ts'
 import { APIS } from '../../../src/formats/protocol/wire/api-table.ts'
-import { encodeBody } from '../../../src/formats/protocol/wire/codec.ts'
 import { encodeFrame } from '../../../src/formats/protocol/wire/frame.ts'
 import { ERRORS } from '../../../src/model/errors.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
@@ -12,7 +11,7 @@ import { FakeChannel } from './fake-channel.ts'
 import { CLUSTER, incarnationOf, testNode } from './test-node.ts'
 
 const helloBody = (isPeer: boolean) =>
-  encodeBody(hello.request, {
+  hello.request.encode({
     clientId: 'test',
     software: 'x',
     logsIn: false,

@@ -5,16 +5,12 @@ import type { Wire } from '../../../src/base/schema.ts'
 import type { RequestOf } from '../../../src/formats/protocol/api.ts'
 import { metadataChanged } from '../../../src/formats/protocol/cluster-metadata.ts'
 import { authenticate, hello } from '../../../src/formats/protocol/hello.ts'
-import { findController } from '../../../src/formats/protocol/quorum.ts'
-import { highWatermarkNotification } from '../../../src/formats/protocol/replica-fetch.ts'
+import { findController } from '../../../src/formats/protocol/peer/quorum.ts'
+import { highWatermarkNotification } from '../../../src/formats/protocol/peer/replication.ts'
 import { APIS } from '../../../src/formats/protocol/wire/api-table.ts'
-import {
-  decodeRequestBody,
-  decodeResponseBody,
-  encodeBody,
-  pack,
-} from '../../../src/formats/protocol/wire/codec.ts'
+import { decodeRequestBody, decodeResponseBody } from '../../../src/formats/protocol/wire/codec.ts'
 import { decodeFrame, encodeFrame } from '../../../src/formats/protocol/wire/frame.ts'
+import { pack } from '../../../src/formats/protocol/wire/msgpack.ts'
 import { MemoryNetwork } from '../../../src/io/net/memory-transport.ts'
 import {
   type OpenedConnection,
@@ -376,7 +372,7 @@ describe('handshake', () => {
         claim === null
           ? null
           : { nodeId: 7, incarnationId: incarnationOf(7), expectedNodeId: 1, nonce: NONCE, ...claim }
-      const body = encodeBody(hello.request, {
+      const body = hello.request.encode({
         software: 'x',
         logsIn: false,
         clientId: 'x',
@@ -391,7 +387,7 @@ describe('handshake', () => {
     const helloAnswer = (body: unknown) => decodeResponseBody(hello, new Uint8Array(pack(body as Wire)))
 
     const prove = (channel: FakeChannel, proof: Uint8Array): number => {
-      const body = encodeBody(authenticate.request, { mac: proof })
+      const body = authenticate.request.encode({ mac: proof })
       channel.deliver({ apiKey: authenticate.key, correlationId: 2, body })
       return channel.takeFrames()[0]!.errorCode
     }
@@ -544,7 +540,7 @@ const apiKeyOf = (message: Uint8Array): number => decodeFrame(message, HEADER_MA
 function rewriteHello(message: Uint8Array, change: (body: HelloRequest) => HelloRequest): Uint8Array {
   const frame = decodeFrame(message, HEADER_MAX_BYTES)
   if (frame.apiKey !== hello.key) return message
-  const body = encodeBody(hello.request, change(decodeRequestBody(hello, frame.body)))
+  const body = hello.request.encode(change(decodeRequestBody(hello, frame.body)))
   return new Uint8Array(concatBytes(encodeFrame({ ...frame, body })))
 }
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { raftMessage } from '../../../src/formats/protocol/quorum.ts'
+import { raftMessage } from '../../../src/formats/protocol/peer/quorum.ts'
 import { PeerFailureLog } from '../../../src/io/net/handshake.ts'
 import { checkServerRelease } from '../../../src/io/net/handshake-checks.ts'
 import { MemoryNetwork } from '../../../src/io/net/memory-transport.ts'

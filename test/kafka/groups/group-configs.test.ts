@@ -5,7 +5,7 @@ import {
   describeConfigsApi,
   incrementalAlterConfigsApi,
 } from '../../../src/formats/kafka-wire/apis/configs.ts'
-import { groupHeartbeat } from '../../../src/formats/protocol/groups/membership.ts'
+import { groupHeartbeat } from '../../../src/formats/protocol/groups.ts'
 import { addConfigHandlers } from '../../../src/kafka/admin/configs.ts'
 import { groupId, WiredGroup } from '../../broker/groups/wired-group.ts'
 import { JOIN_848, KafkaGroup } from './kafka-group.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { wireError } from '../../../src/formats/protocol/error-schema.ts'
+import { wireError } from '../../../src/formats/protocol/api.ts'
 import { toKafkaError } from '../../../src/kafka/serving/kafka-errors.ts'
 import { ERRORS, type ErrorName, VltavaError } from '../../../src/model/errors.ts'
 

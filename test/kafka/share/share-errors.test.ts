@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { wireError } from '../../../src/formats/protocol/error-schema.ts'
+import { wireError } from '../../../src/formats/protocol/api.ts'
 import { toFetchError } from '../../../src/kafka/share/share-errors.ts'
 import { ERRORS, type ErrorName } from '../../../src/model/errors.ts'
 

@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
 import { json, text } from '../../../src/client/browser.ts'
-import { fetchMetadata } from '../../../src/formats/protocol/broker-lifecycle.ts'
+import { fetchMetadata } from '../../../src/formats/protocol/peer/broker-lifecycle.ts'
 import { Connection } from '../../../src/io/net/connection.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { DATA_DIR } from '../../../src/testing/simulation/simulated-cluster.ts'

@@ -6,7 +6,7 @@ import {
   deleteRecordsApi,
   deleteTopicsApi,
 } from '../../../src/formats/kafka-wire/apis/topics.ts'
-import { deleteRecords } from '../../../src/formats/protocol/delete-records.ts'
+import { deleteRecords } from '../../../src/formats/protocol/log-admin.ts'
 import { type Doors, PASSWORD, PATIENT, RuledCluster, ruleOf } from './ruled-cluster.ts'
 
 const cluster = new RuledCluster()

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { OPERATIONS_BY_RESOURCE } from '../../../src/core/security/operations.ts'
-import { describeQuorum } from '../../../src/formats/protocol/quorum-admin.ts'
+import { describeQuorum } from '../../../src/formats/protocol/cluster-admin.ts'
 import { APIS } from '../../../src/formats/protocol/wire/api-table.ts'
 import { ERRORS, toVltavaError } from '../../../src/model/errors.ts'
 import { KAFKA_APIS } from '../../formats/kafka-wire/api-table.ts'

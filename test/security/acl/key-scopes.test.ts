@@ -6,7 +6,7 @@ import { createClient } from '../../../src/client/node.ts'
 import { createReader } from '../../../src/client/reader.ts'
 import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import { fetch, read } from '../../../src/formats/protocol/fetch.ts'
-import { createToken } from '../../../src/formats/protocol/security/create-token.ts'
+import { createToken } from '../../../src/formats/protocol/security.ts'
 import { PASSWORD, PATIENT, RuledCluster, ruleOf } from './ruled-cluster.ts'
 
 const name = 'shop.carts'

@@ -1,10 +1,9 @@
 // The clients of these tests ignore throttle times.
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { AnyApi, RequestOf } from '../../../src/formats/protocol/api.ts'
-import { leaveGroup } from '../../../src/formats/protocol/groups/membership.ts'
+import { leaveGroup } from '../../../src/formats/protocol/groups.ts'
 import { initProducerId, produce } from '../../../src/formats/protocol/produce.ts'
 import { APIS } from '../../../src/formats/protocol/wire/api-table.ts'
-import { encodeBody } from '../../../src/formats/protocol/wire/codec.ts'
 import { Connection } from '../../../src/io/net/connection.ts'
 import { Router } from '../../../src/io/net/router.ts'
 import { ERRORS } from '../../../src/model/errors.ts'
@@ -40,12 +39,12 @@ class Caller {
   }
 
   call<A extends AnyApi>(api: A, body: RequestOf<A>): this {
-    this.channel.deliver({ apiKey: api.key, body: encodeBody(api.request, body) })
+    this.channel.deliver({ apiKey: api.key, body: api.request.encode(body) })
     return this
   }
 
   produce(sizes: readonly number[], acks: 0 | 1 = 1, timeoutMs = 30_000): this {
-    const body = encodeBody(produce.request, { transactionalId: null, acks, timeoutMs, partitions: [] })
+    const body = produce.request.encode({ transactionalId: null, acks, timeoutMs, partitions: [] })
     for (const size of sizes) this.channel.deliver({ kind: acks === 0 ? 2 : 0, body }, new Uint8Array(size))
     return this
   }

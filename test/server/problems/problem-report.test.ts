@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { surveyProblems } from '../../../src/formats/protocol/surveys/problems.ts'
+import { surveyProblems } from '../../../src/formats/protocol/surveys.ts'
 import type { NodeFinding } from '../../../src/model/problems.ts'
 import { reportProblems, withOwnNode } from '../../../src/server/problems/problem-report.ts'
 

@@ -1,12 +1,7 @@
 // Reads the share fetches and acknowledgements at the brokers' ends of their connections, and enters them into the ledger.
 
-import type { RequestOf } from '../../../src/formats/protocol/api.ts'
-import { fromWireError, type WireError } from '../../../src/formats/protocol/error-schema.ts'
-import {
-  closeShareSession,
-  shareAcknowledge,
-  shareFetch,
-} from '../../../src/formats/protocol/queues/share-fetch.ts'
+import { fromWireError, type RequestOf, type WireError } from '../../../src/formats/protocol/api.ts'
+import { closeShareSession, shareAcknowledge, shareFetch } from '../../../src/formats/protocol/queues.ts'
 import { decodeRequestBody, decodeResponseBody } from '../../../src/formats/protocol/wire/codec.ts'
 import { decodeFrame, FRAME_KIND, type Frame } from '../../../src/formats/protocol/wire/frame.ts'
 import type { TopicPartition } from '../../../src/model/ids.ts'

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { jobsCancelled } from '../../../src/formats/protocol/queues/jobs-cancelled.ts'
-import { shareFetch } from '../../../src/formats/protocol/queues/share-fetch.ts'
+import { jobsCancelled, shareFetch } from '../../../src/formats/protocol/queues.ts'
 import { decodeFrame, encodeFrame, FRAME_KIND } from '../../../src/formats/protocol/wire/frame.ts'
 import { HEADER_MAX_BYTES } from '../../../src/model/limits.ts'
 import { BARE, closeCodes, TestParties } from './test-parties.ts'

@@ -12,11 +12,8 @@ import {
   STORED_BACKUPS_MAX,
   type VerifyStep,
   verifyBackup,
-} from '../../../formats/protocol/object-storage/backup-apis.ts'
-import {
-  backUpPartition,
-  type UploadStep,
-} from '../../../formats/protocol/object-storage/backup-peer-apis.ts'
+} from '../../../formats/protocol/backups.ts'
+import { backUpPartition, type UploadStep } from '../../../formats/protocol/peer/backups.ts'
 import { BackupCatalog } from '../../../io/object-storage/backups/backup-catalog.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import {

@@ -14,11 +14,7 @@ import type { Backoff } from '../../../base/backoff.ts'
 import { groupBy } from '../../../base/group-by.ts'
 import { EMPTY_IMAGE, partitionOf } from '../../../core/metadata/cluster-image.ts'
 import { topicConfigOf } from '../../../core/metadata/settings/topic-configs.ts'
-import {
-  backUpPartition,
-  changeBackup,
-  type UploadStep,
-} from '../../../formats/protocol/object-storage/backup-peer-apis.ts'
+import { backUpPartition, changeBackup, type UploadStep } from '../../../formats/protocol/peer/backups.ts'
 import type { BackupRef } from '../../../io/object-storage/backups/backup-catalog.ts'
 import {
   type BackupContents,

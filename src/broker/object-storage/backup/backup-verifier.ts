@@ -11,7 +11,7 @@ import {
   type VerifyCursor,
   type VerifyStep,
   type verifyBackup,
-} from '../../../formats/protocol/object-storage/backup-apis.ts'
+} from '../../../formats/protocol/backups.ts'
 import { BackupCatalog } from '../../../io/object-storage/backups/backup-catalog.ts'
 import type { BackupContents } from '../../../io/object-storage/backups/backup-format.ts'
 import { PartitionObjects, type ReadContext } from '../../../io/object-storage/log/partition-objects.ts'

@@ -1,8 +1,8 @@
 // Writes erasures to the erasure journal in the object store before they are acknowledged, so that no restore can undo them. A cluster
 // without backups writes nothing.
 import type { RequestOf, ResponseOf } from '../../../formats/protocol/api.ts'
-import type { eraseKeys } from '../../../formats/protocol/keys/erasure-apis.ts'
-import type { backUpPartition } from '../../../formats/protocol/object-storage/backup-peer-apis.ts'
+import type { eraseKeys } from '../../../formats/protocol/erasure.ts'
+import type { backUpPartition } from '../../../formats/protocol/peer/backups.ts'
 import type { JournaledErasure } from '../../../io/object-storage/backups/backup-format.ts'
 import { ErasureJournal } from '../../../io/object-storage/backups/erasure-journal.ts'
 import { markersBetween } from '../../../io/storage/keys/indexed-records.ts'

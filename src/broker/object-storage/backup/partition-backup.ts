@@ -9,10 +9,7 @@ import {
   rewriteSinceCut,
 } from '../../../core/object-storage/backup-plan.ts'
 import type { RequestOf } from '../../../formats/protocol/api.ts'
-import type {
-  backUpPartition,
-  UploadStep,
-} from '../../../formats/protocol/object-storage/backup-peer-apis.ts'
+import type { backUpPartition, UploadStep } from '../../../formats/protocol/peer/backups.ts'
 import {
   type ManifestContext,
   updateRange,

@@ -26,10 +26,7 @@ import {
   rivalClaims,
   type SiteMatch,
 } from '../../../core/object-storage/claims.ts'
-import {
-  claimObjectStore,
-  describeBrokerSite,
-} from '../../../formats/protocol/object-storage/store-ownership.ts'
+import { claimObjectStore, describeBrokerSite } from '../../../formats/protocol/peer/object-store.ts'
 import {
   BackupCatalog,
   DELETION_MARK_NAME,

@@ -23,12 +23,12 @@ import {
 } from '../../../core/metadata/cluster-image.ts'
 import { isStorePinned } from '../../../core/metadata/object-storage/decide-store-ownership.ts'
 import { storeMarkerKey } from '../../../core/object-storage/object-names.ts'
+import { PROBE_PROBLEM_MAX_CHARACTERS } from '../../../formats/protocol/object-store.ts'
 import {
   bindObjectStore,
-  PROBE_PROBLEM_MAX_CHARACTERS,
+  describeBrokerSite,
   probeObjectStore,
-} from '../../../formats/protocol/object-storage/object-store.ts'
-import { describeBrokerSite } from '../../../formats/protocol/object-storage/store-ownership.ts'
+} from '../../../formats/protocol/peer/object-store.ts'
 import {
   ignoreRefusal,
   isRefusal,

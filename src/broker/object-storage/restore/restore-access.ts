@@ -2,7 +2,7 @@
 // the backup's store that keeps the backup from deletion while the restore reads it.
 import type { TopicImage } from '../../../core/metadata/cluster-image.ts'
 import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
-import { changeInPlaceHistory, changeRestore } from '../../../formats/protocol/object-storage/restore-apis.ts'
+import { changeInPlaceHistory, changeRestore } from '../../../formats/protocol/peer/restores.ts'
 import { batchSizeOf, isControl } from '../../../formats/record/batch-format.ts'
 import { BackupCatalog } from '../../../io/object-storage/backups/backup-catalog.ts'
 import type { BackupContents } from '../../../io/object-storage/backups/backup-format.ts'

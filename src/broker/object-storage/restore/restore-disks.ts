@@ -10,7 +10,7 @@ import {
   ordinaryBrokers,
 } from '../../../core/metadata/cluster-image.ts'
 import { mustDownload } from '../../../core/metadata/object-storage/restore-step.ts'
-import { reportRestores } from '../../../formats/protocol/object-storage/restore-apis.ts'
+import { reportRestores } from '../../../formats/protocol/peer/restores.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import type { DiskBudget, RestoreState, RestoreStep } from '../../../model/object-storage/restore-state.ts'

@@ -13,18 +13,20 @@ import { awaitedReplicas, restoringPartitions } from '../../../core/metadata/obj
 import { type InPlaceTopic, inPlaceTopics } from '../../../core/metadata/object-storage/in-place-history.ts'
 import type { ResponseOf } from '../../../formats/protocol/api.ts'
 import {
-  cancelRestore,
   checkRestoreSource,
+  reportRestores,
+  restoreGroupProgress,
+  restoreTimers,
+} from '../../../formats/protocol/peer/restores.ts'
+import {
+  cancelRestore,
   downloadHistory,
   IN_PLACE_TOPICS_MAX,
   type InPlaceReport,
   listRestores,
   type RestoreReport,
-  reportRestores,
-  restoreGroupProgress,
-  restoreTimers,
   startRestore,
-} from '../../../formats/protocol/object-storage/restore-apis.ts'
+} from '../../../formats/protocol/restores.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import {
   isRestoreRunning,

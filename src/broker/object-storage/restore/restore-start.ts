@@ -18,10 +18,8 @@ import {
 } from '../../../core/metadata/settings/topic-configs.ts'
 import { topicRefusals } from '../../../core/metadata/settings/topic-rules.ts'
 import type { RequestOf } from '../../../formats/protocol/api.ts'
-import {
-  checkRestoreSource,
-  type startRestore,
-} from '../../../formats/protocol/object-storage/restore-apis.ts'
+import { checkRestoreSource } from '../../../formats/protocol/peer/restores.ts'
+import type { startRestore } from '../../../formats/protocol/restores.ts'
 import type { BackupCatalog } from '../../../io/object-storage/backups/backup-catalog.ts'
 import type { BackupContents } from '../../../io/object-storage/backups/backup-format.ts'
 import { VltavaError } from '../../../model/errors.ts'

@@ -12,7 +12,7 @@ import type { RequestOf } from '../../../formats/protocol/api.ts'
 import {
   PROGRESS_RECORDS_PER_REQUEST_MAX,
   restoreGroupProgress,
-} from '../../../formats/protocol/object-storage/restore-apis.ts'
+} from '../../../formats/protocol/peer/restores.ts'
 import { forEachBatch } from '../../../formats/record/batch-reader.ts'
 import { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
 import { type ErrorName, VltavaError } from '../../../model/errors.ts'

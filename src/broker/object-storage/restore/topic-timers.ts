@@ -13,7 +13,7 @@ import {
   TOPIC_ID_BYTES,
 } from '../../../core/timers/stored-timer.ts'
 import { TimerIndex } from '../../../core/timers/timer-index.ts'
-import { restoreTimers } from '../../../formats/protocol/object-storage/restore-apis.ts'
+import { restoreTimers } from '../../../formats/protocol/peer/restores.ts'
 import { partitionForKey } from '../../../formats/record/key-partition.ts'
 import { RecordCursor } from '../../../formats/record/record-cursor.ts'
 import type { JournaledErasure } from '../../../io/object-storage/backups/backup-format.ts'

@@ -15,8 +15,8 @@ import { TransactionScan } from '../../../core/log/transaction-state.ts'
 import { type ClusterImage, isBrokerActive, partitionOf } from '../../../core/metadata/cluster-image.ts'
 import { ownershipOf } from '../../../core/metadata/object-storage/decide-store-ownership.ts'
 import { mayBelongTo } from '../../../core/object-storage/listed-objects.ts'
-import { fromWireError } from '../../../formats/protocol/error-schema.ts'
-import { replicaRead } from '../../../formats/protocol/replica-read.ts'
+import { fromWireError } from '../../../formats/protocol/api.ts'
+import { replicaRead } from '../../../formats/protocol/peer/replication.ts'
 import {
   ATTRIBUTES_POSITION,
   baseOffsetOf,

@@ -10,9 +10,8 @@ import type { RateLimitedLog } from '../../../base/rate-limited-log.ts'
 import type { AbortedTransaction } from '../../../core/log/aborted-transactions.ts'
 import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
 import { uploadTimeOf } from '../../../core/object-storage/tiering.ts'
-import type { ResponseOf } from '../../../formats/protocol/api.ts'
-import { fromWireError } from '../../../formats/protocol/error-schema.ts'
-import type { commitRemoteLog } from '../../../formats/protocol/object-storage/commit-remote-log.ts'
+import { fromWireError, type ResponseOf } from '../../../formats/protocol/api.ts'
+import type { commitRemoteLog } from '../../../formats/protocol/peer/object-store.ts'
 import {
   type ManifestContext,
   replaceObjects,

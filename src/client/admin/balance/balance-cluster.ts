@@ -1,10 +1,9 @@
 // `cluster.balance`, which evens out the replicas and the preferred leaders among the brokers. It reads the cluster's state, has
 // balance-plan.ts plan the moves, and lets a `BalanceRun` carry out the plan. After a failure or an abort, it cancels its moves.
 
-import { electLeaders } from '../../../formats/protocol/elect-leaders.ts'
+import { electLeaders } from '../../../formats/protocol/elections.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import type { NodeId } from '../../../model/ids.ts'
-import { partitionName } from '../../../model/ids.ts'
+import { type NodeId, partitionName } from '../../../model/ids.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../../model/limits.ts'
 import { type Call, CONTROLLER, fetchMetadata } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'

@@ -3,7 +3,7 @@
 // problems, a string says why, such as `denied` by ACLs. The same goes for the quorum.
 import { plural } from '../../../base/number-text.ts'
 import { printableLine } from '../../../base/printable.ts'
-import { fromReportedProblem } from '../../../formats/protocol/surveys/problems.ts'
+import { fromReportedProblem } from '../../../formats/protocol/surveys.ts'
 import { compareSeverities, type Finding, severityOf } from '../../../model/problems.ts'
 import {
   pointAgeText,

@@ -1,12 +1,16 @@
 // `cluster.health`. One check first collects facts from the nodes (`observeCluster`), and then judges them without I/O (`assessHealth`).
 // With `waitMs`, it repeats the check until the cluster is healthy.
 
+import { describeQuorum, describeStandbys } from '../../../formats/protocol/cluster-admin.ts'
 import { clusterMetadata } from '../../../formats/protocol/cluster-metadata.ts'
-import { describeQuorum } from '../../../formats/protocol/quorum-admin.ts'
-import { describePermissions } from '../../../formats/protocol/security/permissions.ts'
-import { describeStandbys } from '../../../formats/protocol/standby.ts'
-import { PROBLEM_SURVEY_WAIT_MAX_MS, surveyProblems } from '../../../formats/protocol/surveys/problems.ts'
-import { surveyBroker, surveyLags, surveyTopics } from '../../../formats/protocol/surveys/surveys.ts'
+import { describePermissions } from '../../../formats/protocol/security.ts'
+import {
+  PROBLEM_SURVEY_WAIT_MAX_MS,
+  surveyBroker,
+  surveyLags,
+  surveyProblems,
+  surveyTopics,
+} from '../../../formats/protocol/surveys.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { isProgressGroup } from '../../../model/group-names.ts'
 import type { MetadataOffset, NodeId } from '../../../model/ids.ts'

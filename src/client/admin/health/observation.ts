@@ -1,6 +1,6 @@
 // What one health check saw: the input of `assessHealth`.
 
-import type { ReportedProblem } from '../../../formats/protocol/surveys/problems.ts'
+import type { ReportedProblem } from '../../../formats/protocol/surveys.ts'
 import type { VltavaError } from '../../../model/errors.ts'
 import type { ClusterId, NodeId } from '../../../model/ids.ts'
 import type { OfflineCause } from '../../../model/offline-cause.ts'

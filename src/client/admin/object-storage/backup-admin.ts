@@ -6,8 +6,8 @@ import {
   listBackups,
   listStoredBackups,
   verifyBackup,
-} from '../../../formats/protocol/object-storage/backup-apis.ts'
-import { checkStore } from '../../../formats/protocol/object-storage/damage-apis.ts'
+} from '../../../formats/protocol/backups.ts'
+import { checkStore } from '../../../formats/protocol/object-store.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import type { ClusterId, PartitionIndex } from '../../../model/ids.ts'
 import {

@@ -9,7 +9,7 @@ import {
   listRestores,
   type RestoreReport,
   startRestore,
-} from '../../../formats/protocol/object-storage/restore-apis.ts'
+} from '../../../formats/protocol/restores.ts'
 import { type ErrorName, toVltavaError, VltavaError } from '../../../model/errors.ts'
 import type { ClusterId, MetadataOffset } from '../../../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../../model/limits.ts'

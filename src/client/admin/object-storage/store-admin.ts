@@ -1,4 +1,4 @@
-import { planStoreTakeover, takeOverStore } from '../../../formats/protocol/object-storage/store-ownership.ts'
+import { planStoreTakeover, takeOverStore } from '../../../formats/protocol/object-store.ts'
 import type { Offset, PartitionIndex } from '../../../model/ids.ts'
 import { newBackupToken } from '../../../model/object-storage/backup-state.ts'
 import { ANY_BROKER } from '../../cluster/call.ts'

@@ -10,7 +10,7 @@ import {
   describeQueueJob,
   listQueueJobs,
   retryQueueJobs,
-} from '../../../formats/protocol/queues/queue-jobs.ts'
+} from '../../../formats/protocol/queue-jobs.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../../model/ids.ts'
 import { JOB_PAGE_MAX } from '../../../model/limits.ts'

@@ -1,7 +1,6 @@
 // Guards `createPartitions`. A queue with `orderByKey` runs the jobs of one key in order, which works only within a partition. Adding
 // partitions moves keys, so a key's new jobs could overtake its unfinished ones in the old partition.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
-import { findJobs } from '../../../formats/protocol/queues/queue-jobs.ts'
 import {
   describeOrderRisk,
   describeUncheckedOrder,
@@ -9,7 +8,8 @@ import {
   ORDER_CHECK_TIMEOUT_MS,
   orderedBacklogs,
   type TopicGrowth,
-} from '../../../formats/protocol/queues/queue-order.ts'
+} from '../../../formats/protocol/queue-admin.ts'
+import { findJobs } from '../../../formats/protocol/queue-jobs.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { JOB_PAGE_MAX } from '../../../model/limits.ts'

@@ -1,7 +1,7 @@
 // `client.admin.queues`. Each method validates its options and starts a *call*, which carries the timeout and the abort signal through all
 // of its requests and retries. Pausing and pinning are switches that are stored as group configs. A queue's *policy* is its rules for
 // attempts, backoff, order and limits, which joining workers set unless it is pinned.
-import { deleteQueue, listQueues, resetQueue } from '../../../formats/protocol/queues/queue-admin.ts'
+import { deleteQueue, listQueues, resetQueue } from '../../../formats/protocol/queue-admin.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import { type Call, fetchTopic } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'

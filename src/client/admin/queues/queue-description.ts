@@ -3,7 +3,7 @@
 // It also counts the records of a queue that are outside its topics, which are its dead letters and its timers. Their topics have ACLs and
 // leaders of their own. So if a count fails, it is reported as unknown, and the rest of the description is still returned.
 import type { ResponseOf } from '../../../formats/protocol/api.ts'
-import { describeQueue } from '../../../formats/protocol/queues/queue-admin.ts'
+import { describeQueue } from '../../../formats/protocol/queue-admin.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import { sumOfLags } from '../../../model/group-lag.ts'
 import type { NodeId, Offset, PartitionIndex } from '../../../model/ids.ts'

@@ -1,7 +1,7 @@
 // Finds the copies of one failed job: its dead letter, and its "replays", which are the records that a replay of that dead letter has put
 // into the queue's retry topic. The leaders of those topics do the search, so that the client's cost does not grow with the failures of
 // other jobs.
-import { findJobCopies } from '../../../formats/protocol/queues/queue-jobs.ts'
+import { findJobCopies } from '../../../formats/protocol/queue-jobs.ts'
 import type { Offset, PartitionIndex } from '../../../model/ids.ts'
 import { type DeadLetterInfo, retryTopicName } from '../../../model/queues/dead-letter-format.ts'
 import type { JobAddress } from '../../admin/queues/job-calls.ts'

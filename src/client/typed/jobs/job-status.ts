@@ -7,7 +7,7 @@
 import { fromByteString } from '../../../base/byte-string.ts'
 import { groupBy } from '../../../base/group-by.ts'
 import type { RequestOf, ResponseOf } from '../../../formats/protocol/api.ts'
-import { findJobs } from '../../../formats/protocol/queues/queue-jobs.ts'
+import { findJobs } from '../../../formats/protocol/queue-jobs.ts'
 import { partitionForKey } from '../../../formats/record/key-partition.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'

@@ -1,7 +1,7 @@
 // The handle of one job, which `topic.job()` returns. It finds the job's status with job-status.ts, waits for its result with
 // job-result-wait.ts, and cancels it.
 
-import { cancelDelayedJob, cancelQueueJobs } from '../../../formats/protocol/queues/queue-jobs.ts'
+import { cancelDelayedJob, cancelQueueJobs } from '../../../formats/protocol/queue-jobs.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { checkGroupId } from '../../../model/group-names.ts'
 import { cancelWithoutQueueError, isUnfinished } from '../../../model/queues/jobs.ts'

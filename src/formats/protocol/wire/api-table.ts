@@ -1,270 +1,225 @@
-// Every API of the wire protocol. docs/reference/protocol-messages.md is checked against this table.
+// Every API of the wire protocol, in the order in which `hello` lists them. docs/reference/protocol-messages.md is made from this table.
 
-import { alterPartition } from '../alter-partition.ts'
 import type { AnyApi } from '../api.ts'
-import { brokerHeartbeat, fetchMetadata, fetchSnapshot, registerBroker } from '../broker-lifecycle.ts'
-import { cordonBroker, unregisterBroker } from '../broker-removal.ts'
-import { clusterMetadata, metadataChanged } from '../cluster-metadata.ts'
-import { alterConfigs, describeConfigs, listGroupConfigs } from '../configs.ts'
-import { deleteRecords } from '../delete-records.ts'
-import { describeCopy } from '../describe-copy.ts'
-import { describeReplicas } from '../describe-replicas.ts'
-import { electLeaders } from '../elect-leaders.ts'
-import { fetch, read } from '../fetch.ts'
-import { awaitOffsets, offsetsAwaited } from '../groups/await-offsets.ts'
-import { createOffsetsTopic, deleteGroup, describeGroup, listGroups } from '../groups/group-admin.ts'
-import { measureLag } from '../groups/measure-lag.ts'
-import { findCoordinator, groupChanged, groupHeartbeat, leaveGroup } from '../groups/membership.ts'
-import { commitPositions, fetchPositions } from '../groups/positions.ts'
-import { authenticate, hello } from '../hello.ts'
-import { confirmLeader } from '../keys/confirm-leader.ts'
-import { eraseTimers } from '../keys/erase-timers.ts'
-import {
-  checkErasedCopies,
-  checkErasure,
-  checkInternalTopics,
-  describeErasure,
-  eraseKeys,
-  findErasures,
-  removeErasedCopies,
-} from '../keys/erasure-apis.ts'
-import { append, getKeys } from '../keys/key-apis.ts'
-import { reportKeyCheck } from '../keys/report-key-check.ts'
-import { listOffsets } from '../list-offsets.ts'
-import { readMetadataLog } from '../metadata-log.ts'
-import { BACKUP_APIS } from '../object-storage/backup-apis.ts'
-import { BACKUP_PEER_APIS } from '../object-storage/backup-peer-apis.ts'
-import { commitRemoteLog } from '../object-storage/commit-remote-log.ts'
-import { DAMAGE_APIS } from '../object-storage/damage-apis.ts'
-import { OBJECT_STORE_APIS } from '../object-storage/object-store.ts'
-import { RESTORE_APIS } from '../object-storage/restore-apis.ts'
-import { STORE_OWNERSHIP_APIS } from '../object-storage/store-ownership.ts'
-import { probeDisk } from '../probe-disk.ts'
-import { allocateProducerIds, initProducerId, produce } from '../produce.ts'
-import { findQueues } from '../queues/find-queues.ts'
-import { jobsCancelled } from '../queues/jobs-cancelled.ts'
-import { deleteQueue, describeQueue, listQueues, resetQueue } from '../queues/queue-admin.ts'
-import {
-  cancelDelayedJob,
-  cancelQueueJobs,
-  describeQueueJob,
-  findJobCopies,
-  findJobs,
-  listQueueJobs,
-  retryQueueJobs,
-} from '../queues/queue-jobs.ts'
-import { leaveQueue, queueHeartbeat } from '../queues/queue-membership.ts'
-import { expectDeadLetters, findSlowestQueues } from '../queues/queue-retention-apis.ts'
-import { closeShareSession, shareAcknowledge, shareFetch } from '../queues/share-fetch.ts'
-import { listShareTopics } from '../queues/share-group-peer-apis.ts'
-import {
-  describeSharePartitions,
-  loadShareState,
-  offerPermits,
-  readShareState,
-  resumeDeadLetters,
-  writeShareState,
-} from '../queues/share-peer-apis.ts'
-import { findController, quorumProbe, raftMessage } from '../quorum.ts'
-import {
-  addVoter,
-  describeQuorum,
-  finalizeUpgrade,
-  removeVoter,
-  transferController,
-} from '../quorum-admin.ts'
-import { alterPartitionReassignments, listPartitionReassignments, measureLogs } from '../reassign.ts'
-import { acceptRecordLoss, describeCorruptRanges } from '../record-loss.ts'
-import { closeRelay, openRelay, relayMessage } from '../relay.ts'
-import {
-  compactionProgress,
-  flushNotification,
-  highWatermarkNotification,
-  replicaFetch,
-} from '../replica-fetch.ts'
-import { replicaRead } from '../replica-read.ts'
-import { findLastCopies, verifyReplica } from '../replica-removal.ts'
-import { changeReplicaRole } from '../replica-role.ts'
-import { alterReplicationFactor, describeReplicationFactor } from '../replication-factor.ts'
-import {
-  alterQuotas,
-  alterUser,
-  createAcls,
-  deleteAcls,
-  describeAcls,
-  describeQuotas,
-  describeUsers,
-} from '../security/access-admin.ts'
-import { checkReplay } from '../security/check-replay.ts'
-import { createToken } from '../security/create-token.ts'
-import { logIn } from '../security/login.ts'
-import { describePermissions } from '../security/permissions.ts'
-import { changeStandby, describeStandbys, moveCluster } from '../standby.ts'
-import { advanceStandbyPoint, takeStandbyCut } from '../standby-cut.ts'
-import { surveyGroupHistory } from '../surveys/group-history.ts'
-import { surveyProblems } from '../surveys/problems.ts'
-import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../surveys/surveys.ts'
-import { surveyTraffic } from '../surveys/traffic.ts'
-import { updateJobTimers } from '../timers/job-timers.ts'
-import { TIMER_APIS } from '../timers/timers.ts'
-import { changeTopic, createPartitions, createTopic, deleteTopic } from '../topics.ts'
-import { createTransactionsTopic } from '../transactions/create-transactions-topic.ts'
-import { verifyTransactions, writeMarkers } from '../transactions/peer-apis.ts'
-import { TRANSACTION_ADMIN_APIS } from '../transactions/transaction-admin.ts'
-import { endTransaction, findTransactionCoordinator, initTransactions } from '../transactions/transactions.ts'
-import { describeLogEnds, electUncleanLeaders, planUncleanElections } from '../unclean-elections.ts'
+import * as backups from '../backups.ts'
+import * as clusterAdmin from '../cluster-admin.ts'
+import * as clusterMetadata from '../cluster-metadata.ts'
+import * as configs from '../configs.ts'
+import * as elections from '../elections.ts'
+import * as erasure from '../erasure.ts'
+import * as fetch from '../fetch.ts'
+import * as groupAdmin from '../group-admin.ts'
+import * as groups from '../groups.ts'
+import * as hello from '../hello.ts'
+import * as keys from '../keys.ts'
+import * as logAdmin from '../log-admin.ts'
+import * as objectStore from '../object-store.ts'
+import * as peerBackups from '../peer/backups.ts'
+import * as peerBrokerLifecycle from '../peer/broker-lifecycle.ts'
+import * as peerErasure from '../peer/erasure.ts'
+import * as peerKeys from '../peer/keys.ts'
+import * as peerMetadataChanges from '../peer/metadata-changes.ts'
+import * as peerObjectStore from '../peer/object-store.ts'
+import * as peerPartialFailures from '../peer/partial-failures.ts'
+import * as peerQueues from '../peer/queues.ts'
+import * as peerQuorum from '../peer/quorum.ts'
+import * as peerReplicaChecks from '../peer/replica-checks.ts'
+import * as peerReplication from '../peer/replication.ts'
+import * as peerRestores from '../peer/restores.ts'
+import * as peerTransactions from '../peer/transactions.ts'
+import * as produce from '../produce.ts'
+import * as queueAdmin from '../queue-admin.ts'
+import * as queueJobs from '../queue-jobs.ts'
+import * as queues from '../queues.ts'
+import * as reassignments from '../reassignments.ts'
+import * as restores from '../restores.ts'
+import * as security from '../security.ts'
+import * as surveys from '../surveys.ts'
+import * as timers from '../timers.ts'
+import * as topics from '../topics.ts'
+import * as transactions from '../transactions.ts'
 
 export const APIS: readonly AnyApi[] = [
-  produce,
-  fetch,
-  read,
-  listOffsets,
-  clusterMetadata,
-  metadataChanged,
-  hello,
-  createTopic,
-  deleteTopic,
-  deleteRecords,
-  describeCorruptRanges,
-  acceptRecordLoss,
-  authenticate,
-  electLeaders,
-  alterConfigs,
-  describeConfigs,
-  describePermissions,
-  checkReplay,
-  readMetadataLog,
-  describeReplicas,
-  listGroupConfigs,
-  changeReplicaRole,
-  describeReplicationFactor,
-  alterPartitionReassignments,
-  listPartitionReassignments,
-  createPartitions,
-  changeTopic,
-  alterReplicationFactor,
-  replicaFetch,
-  flushNotification,
-  highWatermarkNotification,
-  alterPartition,
-  registerBroker,
-  brokerHeartbeat,
-  fetchMetadata,
-  fetchSnapshot,
-  quorumProbe,
-  findController,
-  raftMessage,
-  openRelay,
-  relayMessage,
-  closeRelay,
-  unregisterBroker,
-  replicaRead,
-  compactionProgress,
-  describeQuorum,
-  addVoter,
-  removeVoter,
-  transferController,
-  finalizeUpgrade,
-  cordonBroker,
-  initProducerId,
-  allocateProducerIds,
-  findCoordinator,
-  groupHeartbeat,
-  groupChanged,
-  leaveGroup,
-  commitPositions,
-  fetchPositions,
-  awaitOffsets,
-  offsetsAwaited,
-  measureLag,
-  surveyBroker,
-  surveyTopics,
-  surveyLogs,
-  surveyLags,
-  surveyTraffic,
-  surveyGroupHistory,
-  surveyProblems,
-  listGroups,
-  describeGroup,
-  deleteGroup,
-  createOffsetsTopic,
-  describeUsers,
-  alterUser,
-  describeAcls,
-  createAcls,
-  deleteAcls,
-  describeQuotas,
-  alterQuotas,
-  logIn,
-  createToken,
-  findTransactionCoordinator,
-  initTransactions,
-  endTransaction,
-  verifyTransactions,
-  writeMarkers,
-  createTransactionsTopic,
-  ...TRANSACTION_ADMIN_APIS,
-  ...TIMER_APIS,
-  commitRemoteLog,
-  ...DAMAGE_APIS,
-  ...OBJECT_STORE_APIS,
-  ...STORE_OWNERSHIP_APIS,
-  ...BACKUP_APIS,
-  ...BACKUP_PEER_APIS,
-  ...RESTORE_APIS,
-  queueHeartbeat,
-  leaveQueue,
-  shareFetch,
-  shareAcknowledge,
-  closeShareSession,
-  listQueues,
-  describeQueue,
-  resetQueue,
-  deleteQueue,
-  listQueueJobs,
-  describeQueueJob,
-  retryQueueJobs,
-  findJobs,
-  findJobCopies,
-  cancelQueueJobs,
-  cancelDelayedJob,
-  jobsCancelled,
-  updateJobTimers,
-  eraseTimers,
-  loadShareState,
-  readShareState,
-  writeShareState,
-  describeSharePartitions,
-  resumeDeadLetters,
-  offerPermits,
-  reportKeyCheck,
-  listShareTopics,
-  append,
-  getKeys,
-  eraseKeys,
-  describeErasure,
-  checkErasure,
-  findErasures,
-  checkErasedCopies,
-  checkInternalTopics,
-  findQueues,
-  confirmLeader,
-  findSlowestQueues,
-  expectDeadLetters,
-  verifyReplica,
-  findLastCopies,
-  describeLogEnds,
-  measureLogs,
-  planUncleanElections,
-  electUncleanLeaders,
-  changeStandby,
-  describeStandbys,
-  takeStandbyCut,
-  moveCluster,
-  describeCopy,
-  probeDisk,
-  advanceStandbyPoint,
-  removeErasedCopies,
+  produce.produce,
+  fetch.fetch,
+  fetch.read,
+  fetch.listOffsets,
+  clusterMetadata.clusterMetadata,
+  clusterMetadata.metadataChanged,
+  hello.hello,
+  topics.createTopic,
+  topics.deleteTopic,
+  logAdmin.deleteRecords,
+  logAdmin.describeCorruptRanges,
+  logAdmin.acceptRecordLoss,
+  hello.authenticate,
+  elections.electLeaders,
+  configs.alterConfigs,
+  configs.describeConfigs,
+  security.describePermissions,
+  security.checkReplay,
+  clusterAdmin.readMetadataLog,
+  logAdmin.describeReplicas,
+  configs.listGroupConfigs,
+  reassignments.changeReplicaRole,
+  reassignments.describeReplicationFactor,
+  reassignments.alterPartitionReassignments,
+  reassignments.listPartitionReassignments,
+  topics.createPartitions,
+  peerMetadataChanges.changeTopic,
+  reassignments.alterReplicationFactor,
+  peerReplication.replicaFetch,
+  peerReplication.flushNotification,
+  peerReplication.highWatermarkNotification,
+  peerMetadataChanges.alterPartition,
+  peerBrokerLifecycle.registerBroker,
+  peerBrokerLifecycle.brokerHeartbeat,
+  peerBrokerLifecycle.fetchMetadata,
+  peerBrokerLifecycle.fetchSnapshot,
+  peerQuorum.quorumProbe,
+  peerQuorum.findController,
+  peerQuorum.raftMessage,
+  peerPartialFailures.openRelay,
+  peerPartialFailures.relayMessage,
+  peerPartialFailures.closeRelay,
+  clusterAdmin.unregisterBroker,
+  peerReplication.replicaRead,
+  peerReplication.compactionProgress,
+  clusterAdmin.describeQuorum,
+  clusterAdmin.addVoter,
+  clusterAdmin.removeVoter,
+  clusterAdmin.transferController,
+  clusterAdmin.finalizeUpgrade,
+  clusterAdmin.cordonBroker,
+  produce.initProducerId,
+  peerMetadataChanges.allocateProducerIds,
+  groups.findCoordinator,
+  groups.groupHeartbeat,
+  groups.groupChanged,
+  groups.leaveGroup,
+  groups.commitPositions,
+  groups.fetchPositions,
+  groups.awaitOffsets,
+  groups.offsetsAwaited,
+  groupAdmin.measureLag,
+  surveys.surveyBroker,
+  surveys.surveyTopics,
+  surveys.surveyLogs,
+  surveys.surveyLags,
+  surveys.surveyTraffic,
+  surveys.surveyGroupHistory,
+  surveys.surveyProblems,
+  groupAdmin.listGroups,
+  groupAdmin.describeGroup,
+  groupAdmin.deleteGroup,
+  peerMetadataChanges.createOffsetsTopic,
+  security.describeUsers,
+  security.alterUser,
+  security.describeAcls,
+  security.createAcls,
+  security.deleteAcls,
+  security.describeQuotas,
+  security.alterQuotas,
+  hello.logIn,
+  security.createToken,
+  transactions.findTransactionCoordinator,
+  transactions.initTransactions,
+  transactions.endTransaction,
+  peerTransactions.verifyTransactions,
+  peerTransactions.writeMarkers,
+  peerMetadataChanges.createTransactionsTopic,
+  transactions.listTransactions,
+  transactions.describeTransaction,
+  transactions.abortTransaction,
+  transactions.listHangingTransactions,
+  transactions.identifyTransactions,
+  timers.prepareTimers,
+  timers.listTimers,
+  timers.countTimers,
+  peerMetadataChanges.createTimersTopic,
+  timers.cancelPendingTimer,
+  peerObjectStore.commitRemoteLog,
+  peerObjectStore.reportDamage,
+  objectStore.checkStore,
+  peerObjectStore.probeObjectStore,
+  peerObjectStore.bindObjectStore,
+  peerObjectStore.claimObjectStore,
+  peerObjectStore.describeBrokerSite,
+  objectStore.planStoreTakeover,
+  objectStore.takeOverStore,
+  backups.createBackup,
+  backups.listBackups,
+  backups.listStoredBackups,
+  backups.verifyBackup,
+  backups.deleteBackup,
+  peerBackups.changeBackup,
+  peerBackups.holdMarkers,
+  peerBackups.releaseMarkers,
+  peerBackups.cutPartitions,
+  peerBackups.backUpPartition,
+  restores.startRestore,
+  restores.listRestores,
+  restores.cancelRestore,
+  peerRestores.changeRestore,
+  peerRestores.checkRestoreSource,
+  peerRestores.reportRestores,
+  restores.downloadHistory,
+  peerRestores.changeInPlaceHistory,
+  peerRestores.restoreGroupProgress,
+  peerRestores.restoreTimers,
+  queues.queueHeartbeat,
+  queues.leaveQueue,
+  queues.shareFetch,
+  queues.shareAcknowledge,
+  queues.closeShareSession,
+  queueAdmin.listQueues,
+  queueAdmin.describeQueue,
+  queueAdmin.resetQueue,
+  queueAdmin.deleteQueue,
+  queueJobs.listQueueJobs,
+  queueJobs.describeQueueJob,
+  queueJobs.retryQueueJobs,
+  queueJobs.findJobs,
+  queueJobs.findJobCopies,
+  queueJobs.cancelQueueJobs,
+  queueJobs.cancelDelayedJob,
+  queues.jobsCancelled,
+  peerKeys.updateJobTimers,
+  peerErasure.eraseTimers,
+  peerQueues.loadShareState,
+  peerQueues.readShareState,
+  peerQueues.writeShareState,
+  peerQueues.describeSharePartitions,
+  peerQueues.resumeDeadLetters,
+  peerQueues.offerPermits,
+  peerKeys.reportKeyCheck,
+  peerQueues.listShareTopics,
+  keys.append,
+  keys.getKeys,
+  erasure.eraseKeys,
+  erasure.describeErasure,
+  peerErasure.checkErasure,
+  erasure.findErasures,
+  peerErasure.checkErasedCopies,
+  peerErasure.checkInternalTopics,
+  peerErasure.findQueues,
+  peerKeys.confirmLeader,
+  peerQueues.findSlowestQueues,
+  peerQueues.expectDeadLetters,
+  peerReplicaChecks.verifyReplica,
+  peerReplicaChecks.findLastCopies,
+  peerReplicaChecks.describeLogEnds,
+  peerReplicaChecks.measureLogs,
+  elections.planUncleanElections,
+  elections.electUncleanLeaders,
+  clusterAdmin.changeStandby,
+  clusterAdmin.describeStandbys,
+  peerBackups.takeStandbyCut,
+  clusterAdmin.moveCluster,
+  clusterAdmin.describeCopy,
+  peerPartialFailures.probeDisk,
+  peerBackups.advanceStandbyPoint,
+  peerErasure.removeErasedCopies,
 ]
 
 export const API_BY_KEY: ReadonlyMap<number, AnyApi> = new Map(APIS.map((api) => [api.key, api]))

@@ -3,18 +3,19 @@
 //   u32 LE header length | header (msgpack) | payload (raw record batches, may be empty)
 //   header = [kind, apiKey, apiVersion, correlationId, errorCode, body, throttleMs?]
 //
-// kind is 0 for a request, 1 for a response, 2 for one-way. The API's schema defines the body; an error response has a string
-// instead. Each side numbers its own requests; a response echoes the correlation id, and a one-way message has 0. Integers have
-// at most 32 bits. Readers ignore unknown trailing header fields.
+// kind is 0 for a request, 1 for a response, 2 for one-way. The API's schema defines the body; an error response has a string instead. Each
+// side numbers its own requests; a response echoes the correlation id, and a one-way message has 0. Integers have at most 32 bits. Readers
+// ignore unknown trailing header fields.
 //
 // A fetch can allow the broker to send further responses without a request, up to a number of bytes. It may then get several responses of
 // kind 3, and then one of kind 1 with a nil body (ADR 105).
+
 import { viewOf } from '../../../base/bytes.ts'
-import type { Wire } from '../../../base/schema.ts'
+import { boolean, integer, struct, type Wire } from '../../../base/schema.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { HEADER_MAX_BYTES, MESSAGE_MAX_BYTES } from '../../../model/limits.ts'
-import { pack } from './codec.ts'
-import { scanStructure, scanValue } from './structure-scan.ts'
+import { scanStructure, scanValue } from './codec.ts'
+import { pack } from './msgpack.ts'
 
 export const FRAME_KIND = { request: 0, response: 1, oneWay: 2, openResponse: 3 } as const
 
@@ -186,3 +187,23 @@ function msgpackIntegerSize(header: Uint8Array, position: number): number {
 function protocolViolationError(problem: string): VltavaError {
   return new VltavaError('PROTOCOL_VIOLATION', `Malformed message: ${problem}.`)
 }
+
+/** The API key of the control messages of a connection; no API may use it. They bypass the router, so no ACL or quota delays them. */
+export const CONTROL_MESSAGE_API_KEY = 1_000
+
+/** A ping request. The response carries the receiver's count of received bytes. */
+export const pingSchema = struct({
+  /** Whether the sender wants large messages in chunks, because its platform cannot observe partly received messages. */
+  wantsChunks: boolean(),
+})
+
+/** The count of received bytes. It answers a ping, and is sent unsolicited (correlation id 0) while a message arrives slowly. */
+export const progressReportSchema = struct({
+  /** Total message bytes received on this connection, including a partly received message. */
+  receivedBytes: integer(0, Number.MAX_SAFE_INTEGER),
+})
+
+/** A one-way message: the next WebSocket messages are the chunks of one message. */
+export const chunksFollowSchema = struct({
+  messageBytes: integer(1, MESSAGE_MAX_BYTES),
+})

@@ -2,7 +2,7 @@
 // writes and reads the bytes directly, and this file runs it. A connection does not import this file, but gets an instance from its channel
 // (the socket beneath it), so that browsers never download the generated code.
 import { type Schema, SchemaError } from '../../../base/schema.ts'
-import type { BodyCodec } from './body-codec.ts'
+import { type BodyCodec, MsgpackReader, MsgpackWriter } from './body-codec.ts'
 import { completeFrame, LENGTH_PREFIX_BYTES, type OutgoingFrame } from './frame.ts'
 import { CLUSTER_CODECS } from './generated/cluster.ts'
 import { GROUP_CODECS } from './generated/group.ts'
@@ -11,8 +11,6 @@ import { QUEUE_CODECS } from './generated/queue.ts'
 import { RECORD_CODECS } from './generated/record.ts'
 import { REPLICA_CODECS } from './generated/replica.ts'
 import { SHARE_CODECS } from './generated/share.ts'
-import { MsgpackReader } from './msgpack-reader.ts'
-import { MsgpackWriter } from './msgpack-writer.ts'
 
 export const CODEC_BY_SCHEMA: ReadonlyMap<Schema<unknown>, BodyCodec> = new Map(
   [

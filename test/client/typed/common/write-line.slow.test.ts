@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../../src/base/async/deferred.ts'
 import { seededRandom } from '../../../../src/base/random.ts'
-import { append } from '../../../../src/formats/protocol/keys/key-apis.ts'
+import { append } from '../../../../src/formats/protocol/keys.ts'
 import { partitionForKey } from '../../../../src/formats/record/key-partition.ts'
 import {
   bytes,

@@ -10,8 +10,8 @@ import {
   text,
   type Wire,
 } from '../../../../src/base/schema.ts'
+import { listOffsets } from '../../../../src/formats/protocol/fetch.ts'
 import { hello } from '../../../../src/formats/protocol/hello.ts'
-import { listOffsets } from '../../../../src/formats/protocol/list-offsets.ts'
 import { produce } from '../../../../src/formats/protocol/produce.ts'
 import { APIS } from '../../../../src/formats/protocol/wire/api-table.ts'
 import {
@@ -19,10 +19,9 @@ import {
   decodeRequestBody,
   decodeResponseBody,
   decodeWire,
-  encodeBody,
   encodeWire,
-  pack,
 } from '../../../../src/formats/protocol/wire/codec.ts'
+import { pack } from '../../../../src/formats/protocol/wire/msgpack.ts'
 import { VltavaError } from '../../../../src/model/errors.ts'
 import { HEADER_DEPTH_MAX } from '../../../../src/model/limits.ts'
 
@@ -49,7 +48,7 @@ describe('codec', () => {
         { topicId: TOPIC, partition: 3, currentLeaderEpoch: -1, batchesBytes: 262_144, pipelined: false },
       ],
     }
-    const requestBytes = bodyBytes(encodeBody(produce.request, request))
+    const requestBytes = bodyBytes(produce.request.encode(request))
     expect(decodeRequestBody(produce, requestBytes)).toEqual(request)
     const response = {
       partitions: [
@@ -77,7 +76,7 @@ describe('codec', () => {
         },
       ],
     }
-    const responseBytes = bodyBytes(encodeBody(produce.response, response))
+    const responseBytes = bodyBytes(produce.response.encode(response))
     expect(decodeResponseBody(produce, responseBytes)).toEqual(response)
   })
 
@@ -248,7 +247,7 @@ describe('codec: what is refused', () => {
 
   it('a newer writer with more fields -> is understood; an older one that lacks a required field -> is not', () => {
     const request = { software: 'x', logsIn: false, clientId: 'x', clusterId: null, peer: null }
-    const wireBody = encodeBody(hello.request, request) as readonly Wire[]
+    const wireBody = hello.request.encode(request) as readonly Wire[]
     expect(decodeRequestBody(hello, bodyBytes([...wireBody, 'later', [1]]))).toEqual(request)
     const error = failureOf(() => decodeRequestBody(hello, bodyBytes(wireBody.slice(0, 2))))
     expect(error.message).toContain('hello.peer: is missing')

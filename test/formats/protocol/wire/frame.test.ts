@@ -2,13 +2,14 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { concatBytes, viewOf } from '../../../../src/base/bytes.ts'
 import { type Wire, wire } from '../../../../src/base/schema.ts'
-import { decodeWire, pack } from '../../../../src/formats/protocol/wire/codec.ts'
+import { decodeWire } from '../../../../src/formats/protocol/wire/codec.ts'
 import {
   decodeFrame,
   encodeFrame,
   FRAME_KIND,
   type OutgoingFrame,
 } from '../../../../src/formats/protocol/wire/frame.ts'
+import { pack } from '../../../../src/formats/protocol/wire/msgpack.ts'
 import { VltavaError } from '../../../../src/model/errors.ts'
 import {
   HEADER_MAX_BYTES,

@@ -5,14 +5,13 @@ import { generateCodecs } from '../../../../scripts/codec-generator.ts'
 import { type Random, seededRandom } from '../../../../src/base/random.ts'
 import { integer, type Schema, SchemaError, type Wire } from '../../../../src/base/schema.ts'
 import { hello } from '../../../../src/formats/protocol/hello.ts'
-import { shareAcknowledge } from '../../../../src/formats/protocol/queues/share-fetch.ts'
+import { shareAcknowledge } from '../../../../src/formats/protocol/queues.ts'
 import { API_BY_KEY } from '../../../../src/formats/protocol/wire/api-table.ts'
-import { decodeWire, pack } from '../../../../src/formats/protocol/wire/codec.ts'
+import { MsgpackReader, MsgpackWriter } from '../../../../src/formats/protocol/wire/body-codec.ts'
+import { decodeWire, scanStructure } from '../../../../src/formats/protocol/wire/codec.ts'
 import { encodeFrame } from '../../../../src/formats/protocol/wire/frame.ts'
 import { CODEC_BY_SCHEMA, GeneratedCodecs } from '../../../../src/formats/protocol/wire/generated-codecs.ts'
-import { MsgpackReader } from '../../../../src/formats/protocol/wire/msgpack-reader.ts'
-import { MsgpackWriter } from '../../../../src/formats/protocol/wire/msgpack-writer.ts'
-import { scanStructure } from '../../../../src/formats/protocol/wire/structure-scan.ts'
+import { pack } from '../../../../src/formats/protocol/wire/msgpack.ts'
 
 const INTEGERS = [0, 5, 6, 7, 8, 15, 16, 31, 32, 52].flatMap((bits) => [
   2 ** bits - 1,

@@ -1,9 +1,9 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { Wire } from '../../../../src/base/schema.ts'
+import { scanStructure } from '../../../../src/formats/protocol/wire/codec.ts'
 import * as reference from '../../../../src/formats/protocol/wire/msgpack.ts'
 import { pack, unpack } from '../../../../src/formats/protocol/wire/small-msgpack.ts'
-import { scanStructure } from '../../../../src/formats/protocol/wire/structure-scan.ts'
 import { anyCharacter } from '../../../support/unicode.ts'
 
 const fromHex = (hex: string): Uint8Array => new Uint8Array(Buffer.from(hex, 'hex'))

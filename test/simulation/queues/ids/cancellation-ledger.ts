@@ -1,6 +1,5 @@
 // Checks that a cancelled job does not start, or sees its signal abort. It reads the messages at the worker's end of its connections.
-import { jobsCancelled } from '../../../../src/formats/protocol/queues/jobs-cancelled.ts'
-import { shareFetch } from '../../../../src/formats/protocol/queues/share-fetch.ts'
+import { jobsCancelled, shareFetch } from '../../../../src/formats/protocol/queues.ts'
 import { decodeRequestBody, decodeResponseBody } from '../../../../src/formats/protocol/wire/codec.ts'
 import { decodeFrame, isResponseKind } from '../../../../src/formats/protocol/wire/frame.ts'
 import { HEADER_MAX_BYTES } from '../../../../src/model/limits.ts'

@@ -1,10 +1,7 @@
 // Generated from the schemas by `npm run codecs`. Do not edit.
 import type { Infer } from '../../../../base/schema.ts'
-import { commitPositions } from '../../groups/positions.ts'
-import { groupHeartbeat } from '../../groups/membership.ts'
-import type { BodyCodec } from '../body-codec.ts'
-import type { MsgpackReader } from '../msgpack-reader.ts'
-import type { MsgpackWriter } from '../msgpack-writer.ts'
+import { commitPositions, groupHeartbeat } from '../../groups.ts'
+import type { BodyCodec, MsgpackReader, MsgpackWriter } from '../body-codec.ts'
 import { PATTERN_1 } from './patterns.ts'
 import { PATTERN_0 } from './patterns.ts'
 

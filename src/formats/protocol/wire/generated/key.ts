@@ -1,9 +1,7 @@
 // Generated from the schemas by `npm run codecs`. Do not edit.
 import type { Infer } from '../../../../base/schema.ts'
-import { append, getKeys } from '../../keys/key-apis.ts'
-import type { BodyCodec } from '../body-codec.ts'
-import type { MsgpackReader } from '../msgpack-reader.ts'
-import type { MsgpackWriter } from '../msgpack-writer.ts'
+import { append, getKeys } from '../../keys.ts'
+import type { BodyCodec, MsgpackReader, MsgpackWriter } from '../body-codec.ts'
 import { PATTERN_0 } from './patterns.ts'
 
 const NAMES_1 = ["none","absent","version","end-offset"] as const

@@ -2,9 +2,7 @@
 import type { Infer } from '../../../../base/schema.ts'
 import { produce } from '../../produce.ts'
 import { fetch } from '../../fetch.ts'
-import type { BodyCodec } from '../body-codec.ts'
-import type { MsgpackReader } from '../msgpack-reader.ts'
-import type { MsgpackWriter } from '../msgpack-writer.ts'
+import type { BodyCodec, MsgpackReader, MsgpackWriter } from '../body-codec.ts'
 import { PATTERN_0 } from './patterns.ts'
 
 const NAMES_1 = ["read_committed","read_uncommitted"] as const
