@@ -1,7 +1,6 @@
 import { expect } from 'vitest'
 import type { Receipt } from '../../src/client/common/records.ts'
-import { compressionOf, logAppendTimeOf } from '../../src/formats/record/batch-format.ts'
-import { isEmptyBatch } from '../../src/formats/record/empty-batch.ts'
+import { compressionOf, isEmptyBatch, logAppendTimeOf } from '../../src/formats/record/batch-format.ts'
 import { batchesOf } from '../io/storage/upkeep/compaction-fixtures.ts'
 import { startStage } from '../support/stage.ts'
 

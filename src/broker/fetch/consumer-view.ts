@@ -10,6 +10,7 @@ import {
   baseSequenceOf,
   batchSizeOf,
   HEADER_BYTES,
+  isEmptyBatch,
   isTransactional,
   leaderEpochOf,
   nextOffsetOf,
@@ -17,8 +18,7 @@ import {
   writeLastOffsetDelta,
   writeProducerFields,
 } from '../../formats/record/batch-format.ts'
-import { EMPTY_BATCH_OFFSETS_MAX, emptyBatch, isEmptyBatch } from '../../formats/record/empty-batch.ts'
-import { neutralMarker } from '../../formats/record/transaction-marker.ts'
+import { EMPTY_BATCH_OFFSETS_MAX, emptyBatch, neutralMarker } from '../../formats/record/special-batches.ts'
 import type { ReadBuffers } from '../../io/storage/segment/read-buffers.ts'
 import { READ_MIN_BYTES } from '../../io/storage/segment/segment-reader.ts'
 import { offsetAfter } from '../../io/storage/segment/tail-cache.ts'

@@ -10,7 +10,7 @@ import {
   recordsCountOf,
 } from '../../formats/record/batch-format.ts'
 import { visitRecords } from '../../formats/record/batch-reader.ts'
-import { readMarker } from '../../formats/record/transaction-marker.ts'
+import { readMarker } from '../../formats/record/special-batches.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'
 import { LatestValueReplay, type Replay } from '../coordinator-runtime/shard-loader.ts'

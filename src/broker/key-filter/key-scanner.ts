@@ -7,7 +7,7 @@ import { toByteString } from '../../base/byte-string.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { AbortedBatches } from '../../core/log/aborted-transactions.ts'
 import type { ReadonlyEpochHistory } from '../../core/log/epoch-history.ts'
-import { cutByKey } from '../../formats/record/batch-cut.ts'
+import { cutByKey } from '../../formats/record/batch-filter.ts'
 import {
   baseOffsetOf,
   batchSizeOf,
@@ -18,7 +18,7 @@ import {
   updateCrc,
   writeLastOffsetDelta,
 } from '../../formats/record/batch-format.ts'
-import { EMPTY_BATCH_OFFSETS_MAX, emptyBatch } from '../../formats/record/empty-batch.ts'
+import { EMPTY_BATCH_OFFSETS_MAX, emptyBatch } from '../../formats/record/special-batches.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import { READ_MIN_BYTES } from '../../io/storage/segment/segment-reader.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -12,15 +12,14 @@ import {
   baseOffsetOf,
   baseSequenceOf,
   compressionOf,
+  isErasureMarker,
   leaderEpochOf,
   maxTimestampOf,
   nextOffsetOf,
   producerIdOf,
 } from '../../formats/record/batch-format.ts'
-import { validateBatch } from '../../formats/record/batch-validation.ts'
-import { isErasureMarker } from '../../formats/record/erasure-marker.ts'
-import { RecordCursor } from '../../formats/record/record-cursor.ts'
-import { checkRecordRules } from '../../formats/record/record-rules.ts'
+import { RecordCursor } from '../../formats/record/batch-reader.ts'
+import { checkRecordRules, validateBatch } from '../../formats/record/batch-validation.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { ID_HEADER, ID_MAX_BYTES } from '../../model/keys.ts'

@@ -19,7 +19,7 @@ import { fromWireError, type RequestOf, type ResponseOf } from '../../formats/pr
 import { type replicaFetch, replicaRead } from '../../formats/protocol/peer/replication.ts'
 import { baseOffsetOf, crcOf, HEADER_BYTES, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { validateBatches } from '../../formats/record/batch-validation.ts'
-import { clipLeadingEmptyBatch } from '../../formats/record/empty-batch.ts'
+import { clipLeadingEmptyBatch } from '../../formats/record/special-batches.ts'
 import type { LeaderCompaction } from '../../io/storage/partition-log/log-compaction.ts'
 import type { LocalStart } from '../../io/storage/partition-log/log-truncation.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'

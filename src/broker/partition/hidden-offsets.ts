@@ -6,7 +6,7 @@ import { totalBytes } from '../../base/bytes.ts'
 import { AbortedBatches } from '../../core/log/aborted-transactions.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { baseOffsetOf, batchSizeOf, nextOffsetOf, recordsCountOf } from '../../formats/record/batch-format.ts'
-import { RecordCursor } from '../../formats/record/record-cursor.ts'
+import { RecordCursor } from '../../formats/record/batch-reader.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import {

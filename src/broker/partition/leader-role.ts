@@ -16,9 +16,13 @@ import {
   PartitionLeader,
 } from '../../core/replication/partition-leader.ts'
 import { stampLogAppendTime } from '../../formats/record/batch-format.ts'
-import { type ValidBatchListener, validateBatches } from '../../formats/record/batch-validation.ts'
-import type { KeyPartition, TimestampBounds } from '../../formats/record/record-rules.ts'
-import { buildMarker } from '../../formats/record/transaction-marker.ts'
+import {
+  type KeyPartition,
+  type TimestampBounds,
+  type ValidBatchListener,
+  validateBatches,
+} from '../../formats/record/batch-validation.ts'
+import { buildMarker } from '../../formats/record/special-batches.ts'
 import type { LeaderAppendResult, PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'

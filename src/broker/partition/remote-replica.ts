@@ -10,7 +10,7 @@ import { lacksRemoteEpochs, leaderPreparation, rangeInPlace } from '../../core/l
 import { localDeletableBelow, trimmableBelow } from '../../core/replication/deletion-limits.ts'
 import type { PartitionFollower } from '../../core/replication/partition-follower.ts'
 import { baseOffsetOf } from '../../formats/record/batch-format.ts'
-import { clipLeadingEmptyBatch } from '../../formats/record/empty-batch.ts'
+import { clipLeadingEmptyBatch } from '../../formats/record/special-batches.ts'
 import type { LocalStart } from '../../io/storage/partition-log/log-truncation.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'

@@ -2,7 +2,7 @@ import type { PartitionImage, TopicImage } from '../../core/metadata/cluster-ima
 import { minIsrOf } from '../../core/metadata/eligible-replicas.ts'
 import type { TopicConfig } from '../../core/metadata/settings/topic-configs.ts'
 import type { BrokerStates } from '../../core/replication/isr.ts'
-import type { KeyPartition } from '../../formats/record/record-rules.ts'
+import type { KeyPartition } from '../../formats/record/batch-validation.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
 import type { BrokerEpoch, LeaderEpoch, MetadataOffset, PartitionKey } from '../../model/ids.ts'
 import { isWrittenOnlyByBrokers, TIMERS_TOPIC } from '../../model/topic-name.ts'

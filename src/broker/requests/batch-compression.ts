@@ -4,9 +4,8 @@ import { concatBytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { BackgroundCompress } from '../../base/codec.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import { hasBatchNotIn } from '../../formats/record/batch-compression.ts'
+import { hasBatchNotIn, recordBytes, withRecords } from '../../formats/record/batch-compression.ts'
 import { type CompressionType, compressionOf } from '../../formats/record/batch-format.ts'
-import { recordBytes, withRecords } from '../../formats/record/batch-rewrite.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
   COMPRESSED_BATCHES_MAX,

@@ -24,15 +24,15 @@ import {
   baseOffsetOf,
   batchSizeOf,
   HEADER_BYTES,
+  isEmptyBatch,
   isTransactional,
   MAGIC,
   magicOf,
   producerEpochOf,
   producerIdOf,
 } from '../../formats/record/batch-format.ts'
-import { isEmptyBatch } from '../../formats/record/empty-batch.ts'
-import { RecordCursor } from '../../formats/record/record-cursor.ts'
-import { type RecordError, refusedRecordsOf } from '../../formats/record/record-rules.ts'
+import { RecordCursor } from '../../formats/record/batch-reader.ts'
+import { type RecordError, refusedRecordsOf } from '../../formats/record/batch-validation.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'
 import type { KeyIndexes } from '../../io/storage/keys/key-indexes.ts'
 import type { LeaderAppendResult } from '../../io/storage/partition-log/partition-log.ts'

@@ -20,7 +20,7 @@ import {
   producerIdOf,
   recordsCountOf,
 } from '../../formats/record/batch-format.ts'
-import { refusedRecordsOf } from '../../formats/record/record-rules.ts'
+import { refusedRecordsOf } from '../../formats/record/batch-validation.ts'
 import type { LeaderAppendResult } from '../../io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'

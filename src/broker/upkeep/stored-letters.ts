@@ -3,9 +3,8 @@
 // name the job in the same way, and count as letters too.
 import type { RecordCopy } from '../../formats/protocol/erasure.ts'
 import { isControl, nextOffsetOf } from '../../formats/record/batch-format.ts'
-import { forEachBatch } from '../../formats/record/batch-reader.ts'
+import { forEachBatch, RecordCursor } from '../../formats/record/batch-reader.ts'
 import { decompressStoredBatch } from '../../formats/record/batch-validation.ts'
-import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'

@@ -7,6 +7,7 @@ import type { TopicPartition } from '../../client/common/records.ts'
 import { fetchApi } from '../../formats/kafka-wire/apis/fetch.ts'
 import { listOffsetsApi } from '../../formats/kafka-wire/apis/log-offsets.ts'
 import { produceApi } from '../../formats/kafka-wire/apis/produce.ts'
+import { recordBytes } from '../../formats/record/batch-compression.ts'
 import {
   ATTRIBUTES_POSITION,
   baseOffsetOf,
@@ -24,7 +25,6 @@ import {
   recordsCountOf,
 } from '../../formats/record/batch-format.ts'
 import { type RecordView, readRecords } from '../../formats/record/batch-reader.ts'
-import { recordBytes } from '../../formats/record/batch-rewrite.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionName } from '../../model/ids.ts'
 import { MIGRATE_RESPONSE_MAX_BYTES } from '../../model/limits.ts'

@@ -6,15 +6,15 @@ import type { RecordHeader } from '../../formats/record/batch-builder.ts'
 import {
   baseOffsetOf,
   isControl,
+  isEmptyBatch,
   lastOffsetDeltaOf,
   leaderEpochOf,
   maxTimestampOf,
   nextOffsetOf,
   recordsCountOf,
 } from '../../formats/record/batch-format.ts'
+import { RecordCursor } from '../../formats/record/batch-reader.ts'
 import { validateFetchedBatch } from '../../formats/record/batch-validation.ts'
-import { isEmptyBatch } from '../../formats/record/empty-batch.ts'
-import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import type { ConsumerRecord } from '../common/records.ts'

@@ -2,8 +2,7 @@
 // by record or whole, round-robin over the topics, and advances each partition's position. With the consumer option `causal`, the
 // CausalOrder decides how much of a batch may be delivered.
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
-import { recordsCountOf } from '../../formats/record/batch-format.ts'
-import { isEmptyBatch } from '../../formats/record/empty-batch.ts'
+import { isEmptyBatch, recordsCountOf } from '../../formats/record/batch-format.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { ConsumerRecord } from '../common/records.ts'

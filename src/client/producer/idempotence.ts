@@ -2,7 +2,7 @@
 // an epoch (`ProducerIds`), and sequence numbers for each partition (`PartitionSequence`).
 import { assert } from '../../base/assert.ts'
 import { initProducerId } from '../../formats/protocol/produce.ts'
-import { PRODUCER_EPOCH_MAX, sequenceAfter } from '../../formats/record/batch-sequence.ts'
+import { PRODUCER_EPOCH_MAX, sequenceAfter } from '../../formats/record/batch-format.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'

@@ -10,10 +10,13 @@ import {
   type RecordInput,
 } from '../../formats/record/batch-builder.ts'
 import { compressBatch, decompressRecords } from '../../formats/record/batch-compression.ts'
-import type { CompressionType } from '../../formats/record/batch-format.ts'
-import { withProducer } from '../../formats/record/batch-rewrite.ts'
-import { type ProducerHeaderFields, sequenceAfter } from '../../formats/record/batch-sequence.ts'
-import { RecordCursor } from '../../formats/record/record-cursor.ts'
+import {
+  type CompressionType,
+  type ProducerHeaderFields,
+  sequenceAfter,
+  withProducer,
+} from '../../formats/record/batch-format.ts'
+import { RecordCursor } from '../../formats/record/batch-reader.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { ClusterId, LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { stripPeriod } from '../common/options.ts'

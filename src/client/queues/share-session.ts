@@ -15,8 +15,8 @@ import {
   type shareFetch,
 } from '../../formats/protocol/queues.ts'
 import { leaderEpochOf } from '../../formats/record/batch-format.ts'
+import { RecordCursor } from '../../formats/record/batch-reader.ts'
 import { validateBatch } from '../../formats/record/batch-validation.ts'
-import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset } from '../../model/ids.ts'

@@ -4,12 +4,17 @@
 // The caller collects the keys of a read with `erasableKeys`, looks up their markers, and filters the read with `withoutErasedRecords`.
 import { toByteString } from '../../base/byte-string.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import { filterRecords } from '../../formats/record/batch-compaction.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
-import { baseOffsetOf, isControl, leaderEpochOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
-import { forEachBatch } from '../../formats/record/batch-reader.ts'
-import { emptyBatch, isEmptyBatch } from '../../formats/record/empty-batch.ts'
-import { RecordCursor } from '../../formats/record/record-cursor.ts'
+import { filterRecords } from '../../formats/record/batch-filter.ts'
+import {
+  baseOffsetOf,
+  isControl,
+  isEmptyBatch,
+  leaderEpochOf,
+  nextOffsetOf,
+} from '../../formats/record/batch-format.ts'
+import { forEachBatch, RecordCursor } from '../../formats/record/batch-reader.ts'
+import { emptyBatch } from '../../formats/record/special-batches.ts'
 import type { Offset } from '../../model/ids.ts'
 import { LOOKUP_KEY_MAX_BYTES } from '../../model/keys.ts'
 

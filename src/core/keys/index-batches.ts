@@ -11,17 +11,17 @@ import {
   batchSizeOf,
   HEADER_BYTES,
   isControl,
+  isErasureMarker,
   isLogAppendTime,
   isTransactional,
   nextOffsetOf,
   producerIdOf,
+  readVarint,
   recordsCountOf,
 } from '../../formats/record/batch-format.ts'
-import { isErasureMarker } from '../../formats/record/erasure-marker.ts'
+import { RecordCursor } from '../../formats/record/batch-reader.ts'
+import type { KeyPartition } from '../../formats/record/batch-validation.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
-import { RecordCursor } from '../../formats/record/record-cursor.ts'
-import type { KeyPartition } from '../../formats/record/record-rules.ts'
-import { readVarint } from '../../formats/record/varint.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { MisplacedKey } from '../../model/key-check.ts'
 import { ID_HEADER, JOB_HEADER } from '../../model/keys.ts'

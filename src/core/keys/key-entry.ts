@@ -7,8 +7,7 @@
 //
 // So comparing the first four words orders entries by hash, and then by offset.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import { HEADER_BYTES } from '../../formats/record/batch-format.ts'
-import { readVarint } from '../../formats/record/varint.ts'
+import { HEADER_BYTES, readVarint } from '../../formats/record/batch-format.ts'
 import type { Offset } from '../../model/ids.ts'
 import { halfSipHash, type KeySlice } from '../log/key-map.ts'
 

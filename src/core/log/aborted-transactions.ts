@@ -4,11 +4,11 @@ import {
   baseOffsetOf,
   batchSizeOf,
   isControl,
+  isEmptyBatch,
   isTransactional,
   nextOffsetOf,
   producerIdOf,
 } from '../../formats/record/batch-format.ts'
-import { isEmptyBatch } from '../../formats/record/empty-batch.ts'
 import type { Offset } from '../../model/ids.ts'
 
 export interface AbortedTransaction {

@@ -10,7 +10,7 @@
 //    writes might never get there.
 //
 // The polling is done in broker/upkeep/compaction-peers.ts.
-import type { RecordCursor } from '../../formats/record/record-cursor.ts'
+import type { RecordCursor } from '../../formats/record/batch-reader.ts'
 import type { Offset } from '../../model/ids.ts'
 import { COMPACTION_KEY_MAX_BYTES } from '../../model/limits.ts'
 import type { KeyMap, KeySlice } from './key-map.ts'

@@ -5,14 +5,16 @@
 // When memory is short, the least recently seen producers are evicted before they expire. The log keeps only a summary of them, and refuses
 // a batch that may be one of their retries. A marker is the control batch that ends a transaction.
 import {
+  type BatchSequence,
   baseOffsetOf,
   baseTimestampOf,
   batchSizeOf,
   isTransactional,
+  NO_SEQUENCE,
   producerIdOf,
+  sequenceOf,
 } from '../../formats/record/batch-format.ts'
-import { type BatchSequence, NO_SEQUENCE, sequenceOf } from '../../formats/record/batch-sequence.ts'
-import { readMarker } from '../../formats/record/transaction-marker.ts'
+import { readMarker } from '../../formats/record/special-batches.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import {

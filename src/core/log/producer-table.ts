@@ -10,11 +10,15 @@ import {
   leaderEpochOf,
   logAppendTimeOf,
   maxTimestampOf,
+  NO_SEQUENCE,
   producerEpochOf,
+  readVarlong,
+  sequenceAfter,
+  type VarintCursor,
+  varlongBytes,
+  writeVarlong,
 } from '../../formats/record/batch-format.ts'
-import { NO_SEQUENCE, sequenceAfter } from '../../formats/record/batch-sequence.ts'
-import { readMarker } from '../../formats/record/transaction-marker.ts'
-import { readVarlong, type VarintCursor, varlongBytes, writeVarlong } from '../../formats/record/varint.ts'
+import { readMarker } from '../../formats/record/special-batches.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { BATCHES_IN_FLIGHT_MAX } from '../../model/limits.ts'
 

@@ -8,13 +8,13 @@ import {
   baseOffsetOf,
   batchSizeOf,
   isControl,
+  isEmptyBatch,
   isTransactional,
   nextOffsetOf,
   producerEpochOf,
   producerIdOf,
 } from '../../formats/record/batch-format.ts'
-import { isEmptyBatch } from '../../formats/record/empty-batch.ts'
-import { readMarker } from '../../formats/record/transaction-marker.ts'
+import { readMarker } from '../../formats/record/special-batches.ts'
 import type { Offset } from '../../model/ids.ts'
 import { AbortedIndex, type AbortedIndexSnapshot } from './aborted-transactions.ts'
 

@@ -6,7 +6,7 @@
 // backup must take a new cut.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { writeBaseOffsetAndEpoch } from '../../formats/record/batch-format.ts'
-import { buildMarker } from '../../formats/record/transaction-marker.ts'
+import { buildMarker } from '../../formats/record/special-batches.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { PartitionCut, StablePrefix } from '../../model/object-storage/backup-partition.ts'
 import type { OffsetRange } from '../../model/object-storage/offset-ranges.ts'

@@ -11,13 +11,14 @@ import {
   batchSizeOf,
   crcOf,
   HEADER_BYTES,
+  isEmptyBatch,
   leaderEpochOf,
   MAGIC,
   magicOf,
   maxTimestampOf,
   nextOffsetOf,
 } from '../../formats/record/batch-format.ts'
-import { clipEmptyBatch, isEmptyBatch } from '../../formats/record/empty-batch.ts'
+import { clipEmptyBatch } from '../../formats/record/special-batches.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { OBJECT_BLOCK_BYTES } from '../../model/object-storage/object-limits.ts'

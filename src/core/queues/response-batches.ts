@@ -4,19 +4,18 @@
 import { countWhile } from '../../base/count-while.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
-import { withRecords } from '../../formats/record/batch-cut.ts'
+import { withRecords } from '../../formats/record/batch-filter.ts'
 import {
   baseOffsetOf,
   compressionOf,
   HEADER_BYTES,
+  isErasureMarker,
   nextOffsetOf,
   recordsCountOf,
   updateCrc,
 } from '../../formats/record/batch-format.ts'
-import { forEachBatch } from '../../formats/record/batch-reader.ts'
-import { isErasureMarker } from '../../formats/record/erasure-marker.ts'
+import { forEachBatch, RecordCursor } from '../../formats/record/batch-reader.ts'
 import { murmur2 } from '../../formats/record/key-partition.ts'
-import { RecordCursor } from '../../formats/record/record-cursor.ts'
 import type { Offset } from '../../model/ids.ts'
 import { AbortedBatches, type AbortedTransaction } from '../log/aborted-transactions.ts'
 import { NO_KEY } from './key-order.ts'

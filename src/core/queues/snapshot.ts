@@ -7,7 +7,7 @@
 import { assert } from '../../base/assert.ts'
 import { createPatch } from '../../base/byte-patch.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import { readVarlong, VARLONG_MAX_BYTES, writeVarlong } from '../../formats/record/varint.ts'
+import { readVarlong, VARLONG_MAX_BYTES, writeVarlong } from '../../formats/record/batch-format.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { SHARE_SNAPSHOT_MAX_BYTES } from '../../model/limits.ts'

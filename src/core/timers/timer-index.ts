@@ -15,8 +15,8 @@ import {
   nextOffsetOf,
   producerIdOf,
 } from '../../formats/record/batch-format.ts'
-import { RecordCursor } from '../../formats/record/record-cursor.ts'
-import { readMarker } from '../../formats/record/transaction-marker.ts'
+import { RecordCursor } from '../../formats/record/batch-reader.ts'
+import { readMarker } from '../../formats/record/special-batches.ts'
 import type { Offset, TopicId } from '../../model/ids.ts'
 import { TIMER_BATCH_BYTES } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'

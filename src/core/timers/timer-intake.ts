@@ -11,11 +11,10 @@ import {
   type RecordInput,
   recordSizeBytes,
 } from '../../formats/record/batch-builder.ts'
-import { HEADER_BYTES, isTransactional } from '../../formats/record/batch-format.ts'
-import { sequenceOf } from '../../formats/record/batch-sequence.ts'
+import { HEADER_BYTES, isTransactional, sequenceOf } from '../../formats/record/batch-format.ts'
+import { RecordCursor } from '../../formats/record/batch-reader.ts'
+import { type RecordError, RefusedRecords } from '../../formats/record/batch-validation.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
-import { RecordCursor } from '../../formats/record/record-cursor.ts'
-import { type RecordError, RefusedRecords } from '../../formats/record/record-rules.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { addKeyIndexCommand } from '../../model/key-check.ts'

@@ -1,11 +1,15 @@
-// LZ4 frames (doc/lz4_Frame_format.md and doc/lz4_Block_format.md of lz4/lz4). Reads any frame without a dictionary. Writes
-// independent blocks of 64 KiB, because Kafka's Java client rejects dependent ones.
-import { type CodecInput, forEachFrame, malformedDataError } from './codec-input.ts'
-import type { CodecOutput } from './codec-output.ts'
-import { MATCH_MIN_BYTES, type MatchFinder } from './match-finder.ts'
-import { xxhash32 } from './xxhash32.ts'
+// LZ4 frames (doc/lz4_Frame_format.md and doc/lz4_Block_format.md of lz4/lz4). Reads any frame without a dictionary. Writes independent
+// blocks of 64 KiB, because Kafka's Java client rejects dependent ones.
+import {
+  type CodecInput,
+  type CodecOutput,
+  forEachFrame,
+  MATCH_MIN_BYTES,
+  type MatchFinder,
+  malformedDataError,
+} from './lz77.ts'
 
-export const MAGIC = 0x184d2204
+export const LZ4_MAGIC = 0x184d2204
 
 /** Selects the frame flag bits that must have fixed values: the version, a reserved bit and the dictionary flag. */
 const FIXED_FLAGS_MASK = 0xc3
@@ -22,7 +26,7 @@ export const UNCOMPRESSED_FLAG = 2 ** 31
 export const EXTENDED_LENGTH_MARKER = 15
 
 export function decompressLz4(input: CodecInput, output: CodecOutput): void {
-  forEachFrame(input, MAGIC, () => decompressFrame(input, output))
+  forEachFrame(input, LZ4_MAGIC, () => decompressFrame(input, output))
 }
 
 interface Lz4Header {
@@ -92,7 +96,7 @@ function requireChecksum(computed: number, stated: number): void {
 }
 
 export function compressLz4(input: CodecInput, output: CodecOutput, finder: MatchFinder): void {
-  output.writeUint(MAGIC, 4)
+  output.writeUint(LZ4_MAGIC, 4)
   output.writeByte(VERSION_1_FLAG | INDEPENDENT_BLOCKS_FLAG)
   output.writeByte(BLOCK_SIZE_CODE_64_KIB)
   output.writeByte(headerChecksum(output.view, output.length - 2, output.length))
@@ -133,4 +137,45 @@ function compressBlock(block: CodecInput, output: CodecOutput, finder: MatchFind
 function writeExtraLength(output: CodecOutput, count: number): void {
   for (let left = count - EXTENDED_LENGTH_MARKER; left >= 0; left -= 255)
     output.writeByte(Math.min(left, 255))
+}
+
+// The constants of XXH32.
+const PRIME_1 = 0x9e3779b1
+const PRIME_2 = 0x85ebca77
+const PRIME_3 = 0xc2b2ae3d
+const PRIME_4 = 0x27d4eb2f
+const PRIME_5 = 0x165667b1
+
+/**
+ * XXH32 with seed 0, the checksum of LZ4 frames (doc/xxhash_spec.md of Cyan4973/xxHash). It hashes the bytes from `start` to `end` into an
+ * unsigned 32-bit integer.
+ */
+export function xxhash32(view: DataView, start: number, end: number): number {
+  let at = start
+  let hash = PRIME_5
+  if (end - start >= 16) {
+    let [a, b, c, d] = [(PRIME_1 + PRIME_2) | 0, PRIME_2 | 0, 0, -PRIME_1 | 0]
+    for (; at + 16 <= end; at += 16) {
+      a = round(a, view.getInt32(at, true))
+      b = round(b, view.getInt32(at + 4, true))
+      c = round(c, view.getInt32(at + 8, true))
+      d = round(d, view.getInt32(at + 12, true))
+    }
+    hash = rotate(a, 1) + rotate(b, 7) + rotate(c, 12) + rotate(d, 18)
+  }
+  hash += end - start
+  for (; at + 4 <= end; at += 4)
+    hash = Math.imul(rotate(hash + Math.imul(view.getInt32(at, true), PRIME_3), 17), PRIME_4)
+  for (; at < end; at++) hash = Math.imul(rotate(hash + Math.imul(view.getUint8(at), PRIME_5), 11), PRIME_1)
+  hash = Math.imul(hash ^ (hash >>> 15), PRIME_2)
+  hash = Math.imul(hash ^ (hash >>> 13), PRIME_3)
+  return (hash ^ (hash >>> 16)) >>> 0
+}
+
+function round(lane: number, word: number): number {
+  return Math.imul(rotate(lane + Math.imul(word, PRIME_2), 13), PRIME_1)
+}
+
+function rotate(word: number, bits: number): number {
+  return (word << bits) | (word >>> (32 - bits))
 }

@@ -1,9 +1,7 @@
 // Pure JavaScript codecs, so that any consumer can read any batch that a leader accepted (docs/dependencies.md).
 import type { Codec, CodecName } from '../../base/codec.ts'
-import { CodecInput } from './codec-input.ts'
-import { CodecOutput } from './codec-output.ts'
 import { compressLz4, decompressLz4 } from './lz4.ts'
-import { MatchFinder } from './match-finder.ts'
+import { CodecInput, CodecOutput, MatchFinder } from './lz77.ts'
 import { compressSnappy, decompressSnappy } from './snappy.ts'
 import { decompressZstd } from './zstd.ts'
 

@@ -1,9 +1,13 @@
 // Snappy (format_description.txt of google/snappy). Kafka's Java client wraps raw blocks in the framing of xerial/snappy-java;
 // librdkafka sends one raw block. Clients read both, so this file writes the shorter raw form.
 import { equalBytes } from '../../base/bytes.ts'
-import { type CodecInput, malformedDataError } from './codec-input.ts'
-import type { CodecOutput } from './codec-output.ts'
-import { MATCH_MIN_BYTES, type MatchFinder } from './match-finder.ts'
+import {
+  type CodecInput,
+  type CodecOutput,
+  MATCH_MIN_BYTES,
+  type MatchFinder,
+  malformedDataError,
+} from './lz77.ts'
 
 /** Identifies the xerial framing. A raw Snappy block cannot start this way, as it would begin with a back-reference. */
 const XERIAL_MAGIC = Uint8Array.of(0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0)

@@ -6,20 +6,18 @@ import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import {
   HEADER_BYTES,
+  type ProducerHeaderFields,
   TRANSACTIONAL_BIT,
   updateCrc,
-  writeBatchSize,
-  writeHeaderFields,
-} from './batch-format.ts'
-import type { ProducerHeaderFields } from './batch-sequence.ts'
-import {
   VARINT_MAX_BYTES,
   VARLONG_MAX_BYTES,
   varintBytes,
   varlongBytes,
+  writeBatchSize,
+  writeHeaderFields,
   writeVarint,
   writeVarlong,
-} from './varint.ts'
+} from './batch-format.ts'
 
 /** Header keys may repeat, and headers keep their order. */
 export interface RecordHeader {

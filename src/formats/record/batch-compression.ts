@@ -1,4 +1,5 @@
 // Compresses and decompresses the records of a batch. The header stays uncompressed, and the CRC covers the compressed bytes.
+
 import { type CodecName, type Compress, isCodecError } from '../../base/codec.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -9,9 +10,11 @@ import {
   type CompressionType,
   compressionOf,
   HEADER_BYTES,
+  updateCrc,
   withCompression,
+  writeAttributes,
+  writeBatchSize,
 } from './batch-format.ts'
-import { recordBytes, withRecords } from './batch-rewrite.ts'
 
 /** Keeps a decompressed batch within the size limit of an uncompressed one, so compaction can always store the result. */
 export const DECOMPRESSED_MAX_BYTES = BATCH_ABSOLUTE_MAX_BYTES - HEADER_BYTES
@@ -74,4 +77,26 @@ export function requireCompressor(name: CodecName, cpu: ChecksumsAndCodecs): Com
     'UNSUPPORTED_COMPRESSION_TYPE',
     `Writing ${name} needs Node 22.15 or newer, a current Bun, or on an older Node the package zstd-napi (npm install zstd-napi). gzip, snappy and lz4 work everywhere, also in browsers.`,
   )
+}
+
+export function recordBytes(batch: Uint8Array): Uint8Array {
+  return batch.subarray(HEADER_BYTES)
+}
+
+/** A copy of the batch with other bytes as its records. The original stays as it is, because it may still be queued on a connection. */
+export function withRecords(
+  batch: Uint8Array,
+  options: {
+    readonly records: Uint8Array
+    readonly compression: CompressionType
+    readonly cpu: ChecksumsAndCodecs
+  },
+): Uint8Array {
+  const { records, compression, cpu } = options
+  const copy = new Uint8Array(HEADER_BYTES + records.length)
+  copy.set(batch.subarray(0, HEADER_BYTES))
+  copy.set(records, HEADER_BYTES)
+  writeAttributes(copy, 0, withCompression(attributesOf(batch, 0), compression))
+  writeBatchSize(copy, 0, copy.length)
+  return updateCrc(copy, cpu)
 }

@@ -1,4 +1,4 @@
-// The header of a record batch: Kafka's RecordBatch with magic 2, byte for byte, all integers big-endian.
+// The layout of a record batch: Kafka's RecordBatch with magic 2, byte for byte. The integers of its header are big-endian.
 //
 //   position  bytes  field
 //    0          8    base offset             stamped by the leader; outside the CRC
@@ -17,8 +17,12 @@
 //   57          4    records count
 //   61               records, as one compressed block unless the compression is none
 //
-// The getters need a whole header at `position`: readers check the framing first (batch-reader.ts, batch-validation.ts). They
-// combine the bytes by hand, because six of them take 17 ns, and the same fields with a new DataView 114 ns (Node 20).
+// The getters need a whole header at `position`: readers check the framing first (batch-reader.ts, batch-validation.ts). They combine the
+// bytes by hand, because six of them take 17 ns, and the same fields with a new DataView 114 ns (Node 20).
+//
+// The records are made of zig-zag varints: seven bits per byte, lowest first, the sign in bit 0. A varint holds an int32 in at most 5
+// bytes, a varlong an int64 in at most 10. Only safe integers are written here, which take at most 8.
+
 import { assert } from '../../base/assert.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -50,7 +54,6 @@ const CONTROL_BIT = 0x20
 export const DELETE_HORIZON_BIT = 0x40
 export const RESERVED_ATTRIBUTES_MASK = 0xff80
 
-const INT16_MAX = 2 ** 15 - 1
 const INT32_MAX = 2 ** 31 - 1
 
 /** Indexed by the compression id in the attributes. */
@@ -235,13 +238,11 @@ export function writeBaseOffsetAndEpoch(
 export function writeProducerFields(
   bytes: Uint8Array,
   position: number,
-  producer: Pick<BatchFields, 'producerId' | 'producerEpoch' | 'baseSequence'> & {
-    readonly isTransactional?: boolean | undefined
-  },
+  producer: ProducerHeaderFields,
 ): void {
   const { producerId, producerEpoch, baseSequence } = producer
   assert(Number.isSafeInteger(producerId) && producerId >= -1, 'a producer id is a safe integer from -1')
-  assert(isBetween(producerEpoch, -1, INT16_MAX), 'a producer epoch is an int16 from -1')
+  assert(isBetween(producerEpoch, -1, PRODUCER_EPOCH_MAX), 'a producer epoch is an int16 from -1')
   assert(isBetween(baseSequence, -1, INT32_MAX), 'a base sequence is an int32 from -1')
   writeInt64(bytes, position + PRODUCER_ID_POSITION, producerId)
   writeInt16(bytes, position + PRODUCER_EPOCH_POSITION, producerEpoch)
@@ -314,4 +315,179 @@ export function writeHeaderFields(bytes: Uint8Array, position: number, fields: B
 
 function isBetween(value: number, min: number, max: number): boolean {
   return Number.isInteger(value) && value >= min && value <= max
+}
+
+export interface ProducerHeaderFields {
+  readonly producerId: number
+  readonly producerEpoch: number
+  readonly baseSequence: number
+  readonly isTransactional?: boolean | undefined
+}
+
+/** The producer id, epoch and sequence by which a leader deduplicates the batches of an idempotent producer. */
+export interface BatchSequence extends ProducerHeaderFields {
+  /** The number of records that the producer sent in the batch. Compaction does not change it. */
+  readonly count: number
+}
+
+/** The base sequence of a marker, and of the offsets that a group coordinator writes for a transaction. */
+export const NO_SEQUENCE = -1
+
+/** A producer epoch is an int16. */
+export const PRODUCER_EPOCH_MAX = 2 ** 15 - 1
+
+/** Sequence numbers count the records of one producer epoch in one partition. After 2^31-1 comes 0. */
+export function sequenceAfter(sequence: number, count: number): number {
+  return (sequence + count) % 2 ** 31
+}
+
+export function sequenceOf(bytes: Uint8Array, position: number): BatchSequence | null {
+  const producerId = producerIdOf(bytes, position)
+  if (producerId < 0) return null
+  return {
+    producerId,
+    producerEpoch: producerEpochOf(bytes, position),
+    baseSequence: baseSequenceOf(bytes, position),
+    count: lastOffsetDeltaOf(bytes, position) + 1,
+  }
+}
+
+export function isEmptyBatch(bytes: Uint8Array, position: number): boolean {
+  return recordsCountOf(bytes, position) === 0
+}
+
+/**
+ * No release has accepted the attribute "delete horizon" from a producer or set it for another purpose, so neither an old record nor a
+ * copied one can be mistaken for an erasure marker.
+ */
+export function isErasureMarker(bytes: Uint8Array, position: number): boolean {
+  return hasDeleteHorizon(bytes, position)
+}
+
+/**
+ * After an epoch bump, an idempotent producer resends its unacknowledged batches as such copies, with sequences from 0. It never changes a
+ * batch in place: an earlier send may still be queued on a connection, which would then send a mix of old and new bytes.
+ */
+export function withProducer(
+  batch: Uint8Array,
+  options: ProducerHeaderFields & { readonly cpu: ChecksumsAndCodecs },
+): Uint8Array {
+  // Not slice(): Buffer's slice returns a view, not a copy.
+  const copy = new Uint8Array(batch)
+  writeProducerFields(copy, 0, options)
+  return updateCrc(copy, options.cpu)
+}
+
+/** The last value read and the position after it. Reads reuse the object to avoid allocation. */
+export interface VarintCursor {
+  position: number
+  value: number
+}
+
+export const VARINT_MAX_BYTES = 5
+export const VARLONG_MAX_BYTES = 10
+
+// The functions for varints are kept small, with rare cases split out: beyond a bytecode budget V8 stops inlining them into
+// `BatchBuilder.tryAppend`, which costs 10 ns per record (Node 20).
+
+export function varintBytes(value: number): number {
+  const zigZag = (value << 1) ^ (value >> 31)
+  // Seven bits a byte: (352 - 9 * leading zeros) / 64 is ceil(bits / 7) for 1 to 32 bits.
+  return (352 - 9 * Math.clz32(zigZag | 1)) >> 6
+}
+
+export function varlongBytes(value: number): number {
+  return value === (value | 0) ? varintBytes(value) : over32BitVarlongSize(value)
+}
+
+function over32BitVarlongSize(value: number): number {
+  // The first byte holds the sign and six bits; each further byte holds seven.
+  let rest = Math.floor((value < 0 ? -value - 1 : value) / 64)
+  let bytes = 1
+  while (rest > 0) {
+    rest = Math.floor(rest / 128)
+    bytes++
+  }
+  return bytes
+}
+
+/** Writes an int32 and returns the position after it. */
+export function writeVarint(target: Uint8Array, position: number, value: number): number {
+  const zigZag = (value << 1) ^ (value >> 31)
+  if (zigZag >>> 7 !== 0) return writeMultiByteVarint(target, position, zigZag)
+  target[position] = zigZag
+  return position + 1
+}
+
+function writeMultiByteVarint(target: Uint8Array, start: number, zigZag: number): number {
+  let position = start
+  let rest = zigZag
+  while (rest >>> 7 !== 0) {
+    target[position++] = rest | 0x80
+    rest >>>= 7
+  }
+  target[position++] = rest
+  return position
+}
+
+/** Writes a safe integer and returns the position after it. */
+export function writeVarlong(target: Uint8Array, position: number, value: number): number {
+  return value === (value | 0)
+    ? writeVarint(target, position, value)
+    : writeOver32BitVarlong(target, position, value)
+}
+
+function writeOver32BitVarlong(target: Uint8Array, start: number, value: number): number {
+  let position = start
+  const magnitude = value < 0 ? -value - 1 : value
+  let rest = Math.floor(magnitude / 64)
+  let byte = ((magnitude % 64) << 1) | (value < 0 ? 1 : 0)
+  while (rest > 0) {
+    target[position++] = byte | 0x80
+    byte = rest % 128
+    rest = Math.floor(rest / 128)
+  }
+  target[position++] = byte
+  return position
+}
+
+/** Reads an int32 and advances the cursor. Returns false, with the cursor unchanged, if it overruns `end` or 32 bits. */
+export function readVarint(bytes: Uint8Array, cursor: VarintCursor, end: number): boolean {
+  let position = cursor.position
+  let zigZag = 0
+  for (let shift = 0; shift < 35; shift += 7) {
+    if (position >= end) return false
+    const byte = bytes[position++]!
+    // The fifth byte may hold only bits 28 to 31.
+    if (shift === 28 && byte > 0x0f) return false
+    zigZag |= (byte & 0x7f) << shift
+    if (byte < 0x80) {
+      cursor.position = position
+      cursor.value = (zigZag >>> 1) ^ -(zigZag & 1)
+      return true
+    }
+  }
+  return false
+}
+
+/** Like `readVarint`, for an int64. Returns false if the value overruns `end` or 10 bytes, or is not a safe integer. */
+export function readVarlong(bytes: Uint8Array, cursor: VarintCursor, end: number): boolean {
+  let position = cursor.position
+  if (position >= end) return false
+  let byte = bytes[position++]!
+  const negative = (byte & 1) === 1
+  let magnitude = (byte & 0x7f) >>> 1
+  let weight = 64
+  while (byte >= 0x80) {
+    if (position >= end || position - cursor.position >= VARLONG_MAX_BYTES) return false
+    byte = bytes[position++]!
+    // A sum above 2^53 may be rounded, but stays unsafe, so the isSafeInteger check below rejects it.
+    magnitude += (byte & 0x7f) * weight
+    weight *= 128
+  }
+  const value = negative ? -magnitude - 1 : magnitude
+  if (!Number.isSafeInteger(value)) return false
+  cursor.position = position
+  cursor.value = value
+  return true
 }

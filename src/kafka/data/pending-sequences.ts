@@ -2,7 +2,7 @@
 // leader), a second in-flight batch could be appended, and the first never could. Native producers flag such batches as
 // `pipelined`; for Kafka producers the flag is derived from the connection's earlier batches.
 
-import type { BatchSequence } from '../../formats/record/batch-sequence.ts'
+import type { BatchSequence } from '../../formats/record/batch-format.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 
 /** Per partition, the connection's earliest batch that is not known to be appended. */

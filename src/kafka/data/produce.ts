@@ -13,9 +13,9 @@ import {
   MAGIC,
   MAGIC_POSITION,
   magicOf,
+  sequenceOf,
 } from '../../formats/record/batch-format.ts'
-import { sequenceOf } from '../../formats/record/batch-sequence.ts'
-import type { RecordError } from '../../formats/record/record-rules.ts'
+import type { RecordError } from '../../formats/record/batch-validation.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { KAFKA_WAIT_MAX_MS, TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'

@@ -7,8 +7,7 @@ import {
   recordsCountOf,
   writeBaseOffsetAndEpoch,
 } from '../../../src/formats/record/batch-format.ts'
-import { emptyBatch } from '../../../src/formats/record/empty-batch.ts'
-import { buildMarker } from '../../../src/formats/record/transaction-marker.ts'
+import { buildMarker, emptyBatch } from '../../../src/formats/record/special-batches.ts'
 import { batchOf, record } from '../../formats/record/batches.ts'
 import { cpu } from '../../io/storage/fixtures.ts'
 

@@ -1,7 +1,7 @@
 import { deepStrictEqual } from 'node:assert'
 import { describe, expect, it } from 'vitest'
-import { filterRecords } from '../../../src/formats/record/batch-compaction.ts'
 import { compressBatch } from '../../../src/formats/record/batch-compression.ts'
+import { filterRecords } from '../../../src/formats/record/batch-filter.ts'
 import type { ConsumerBatch } from '../../../src/index.ts'
 import { batchOf, cpu, record, TIME_MS, utf8 } from '../../formats/record/batches.ts'
 import { expectCleanClose } from '../harness.ts'

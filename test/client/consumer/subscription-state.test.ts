@@ -4,7 +4,7 @@ import { concatBytes } from '../../../src/base/bytes.ts'
 import { RefCountedResponseBuffer, readFetchedBatches } from '../../../src/client/consumer/consumer-batch.ts'
 import { type PartitionState, SubscriptionState } from '../../../src/client/consumer/subscription-state.ts'
 import { BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
-import { emptyBatch } from '../../../src/formats/record/empty-batch.ts'
+import { emptyBatch } from '../../../src/formats/record/special-batches.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 

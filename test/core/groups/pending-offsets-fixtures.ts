@@ -6,7 +6,7 @@ import type { GroupRecord } from '../../../src/core/groups/group-records.ts'
 import { encodeRecord } from '../../../src/core/groups/record-format.ts'
 import { StoredGroup } from '../../../src/core/groups/stored-group.ts'
 import { BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
-import { buildMarker } from '../../../src/formats/record/transaction-marker.ts'
+import { buildMarker } from '../../../src/formats/record/special-batches.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { TestGroup } from './test-group.ts'
 

@@ -4,13 +4,16 @@ import {
   ResponseBatches,
   toReadBatches,
 } from '../../../src/core/queues/response-batches.ts'
-import { filterRecords } from '../../../src/formats/record/batch-compaction.ts'
 import { compressBatch, decompressRecords } from '../../../src/formats/record/batch-compression.ts'
+import { filterRecords } from '../../../src/formats/record/batch-filter.ts'
 import { writeBaseOffsetAndEpoch } from '../../../src/formats/record/batch-format.ts'
 import { readRecords } from '../../../src/formats/record/batch-reader.ts'
 import { validateBatch } from '../../../src/formats/record/batch-validation.ts'
-import { EMPTY_BATCH_OFFSETS_MAX, emptyBatch } from '../../../src/formats/record/empty-batch.ts'
-import { buildMarker } from '../../../src/formats/record/transaction-marker.ts'
+import {
+  buildMarker,
+  EMPTY_BATCH_OFFSETS_MAX,
+  emptyBatch,
+} from '../../../src/formats/record/special-batches.ts'
 import { batchOf, cpu, record } from '../../formats/record/batches.ts'
 import { offsetsOf, Queue } from './partitions.ts'
 

@@ -4,7 +4,7 @@ import { storedKeyOf, toStoredRecord } from '../../../src/core/timers/stored-tim
 import { TimerIndex } from '../../../src/core/timers/timer-index.ts'
 import { BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
 import { writeBaseOffsetAndEpoch } from '../../../src/formats/record/batch-format.ts'
-import { buildMarker } from '../../../src/formats/record/transaction-marker.ts'
+import { buildMarker } from '../../../src/formats/record/special-batches.ts'
 import { cpu } from './timer-batches.ts'
 
 export const TARGETS = ['A'.repeat(22), `${'A'.repeat(21)}B`]

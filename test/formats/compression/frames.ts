@@ -2,8 +2,8 @@
 import { gzipSync } from 'node:zlib'
 import { viewOf } from '../../../src/base/bytes.ts'
 import type { CodecName } from '../../../src/base/codec.ts'
-import { xxhash32 } from '../../../src/formats/compression/xxhash32.ts'
-import { xxhash64Low } from '../../../src/formats/compression/xxhash64.ts'
+import { xxhash32 } from '../../../src/formats/compression/lz4.ts'
+import { xxhash64Low } from '../../../src/formats/compression/strict-codecs.ts'
 import { type BatchFields, withCompression } from '../../../src/formats/record/batch-format.ts'
 import { rawBatch } from '../record/batches.ts'
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { isCodecError } from '../../../src/base/codec.ts'
-import { xxhash64Low } from '../../../src/formats/compression/xxhash64.ts'
+import { xxhash64Low } from '../../../src/formats/compression/strict-codecs.ts'
 import { decompressStoredBatch, validateBatches } from '../../../src/formats/record/batch-validation.ts'
 import { createNodeClientCpu, createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { createWebCpu } from '../../../src/io/platform/web/web-cpu.ts'

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { BatchBuilder } from '../../../src/formats/record/batch-builder.ts'
-import { filterRecords } from '../../../src/formats/record/batch-compaction.ts'
+import { filterRecords } from '../../../src/formats/record/batch-filter.ts'
 import { writeBaseOffsetAndEpoch, writeBatchSize } from '../../../src/formats/record/batch-format.ts'
 import { readBatchHeader, readRecords } from '../../../src/formats/record/batch-reader.ts'
 import { deepValidateRecords, validateBatch } from '../../../src/formats/record/batch-validation.ts'

@@ -3,11 +3,11 @@ import { concatBytes } from '../../../src/base/bytes.ts'
 import { writeBatchSize } from '../../../src/formats/record/batch-format.ts'
 import {
   forEachBatch,
+  RecordCursor,
   readBatchHeader,
   readRecords,
   visitRecords,
 } from '../../../src/formats/record/batch-reader.ts'
-import { RecordCursor } from '../../../src/formats/record/record-cursor.ts'
 import { batchOf, cpu, errorOf, rawBatch, record, seal, TIME_MS, utf8 } from './batches.ts'
 
 /** One record of seven bytes: no key, no value, no headers. */

@@ -1,8 +1,8 @@
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
-import { compressionOf, HEADER_BYTES } from '../../../src/formats/record/batch-format.ts'
+import { recordBytes, withRecords } from '../../../src/formats/record/batch-compression.ts'
+import { compressionOf, HEADER_BYTES, withProducer } from '../../../src/formats/record/batch-format.ts'
 import { readBatchHeader, readRecords } from '../../../src/formats/record/batch-reader.ts'
-import { recordBytes, withProducer, withRecords } from '../../../src/formats/record/batch-rewrite.ts'
 import { deepValidateRecords, validateBatch } from '../../../src/formats/record/batch-validation.ts'
 import { batchOf, cpu, record } from './batches.ts'
 

@@ -3,19 +3,19 @@ import { describe, expect, it } from 'vitest'
 import { concatBytes } from '../../../src/base/bytes.ts'
 import {
   baseOffsetOf,
+  isEmptyBatch,
   leaderEpochOf,
   maxTimestampOf,
   nextOffsetOf,
 } from '../../../src/formats/record/batch-format.ts'
+import { RecordCursor } from '../../../src/formats/record/batch-reader.ts'
 import { deepValidateRecords, validateBatches } from '../../../src/formats/record/batch-validation.ts'
 import {
   clipEmptyBatch,
   clipLeadingEmptyBatch,
   EMPTY_BATCH_OFFSETS_MAX,
   emptyBatch,
-  isEmptyBatch,
-} from '../../../src/formats/record/empty-batch.ts'
-import { RecordCursor } from '../../../src/formats/record/record-cursor.ts'
+} from '../../../src/formats/record/special-batches.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { stamped } from '../../io/storage/fixtures.ts'
 

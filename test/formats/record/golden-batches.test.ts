@@ -2,8 +2,8 @@
 // to what our code happens to write.
 import { gunzipSync } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
+import { recordBytes } from '../../../src/formats/record/batch-compression.ts'
 import { readBatchHeader, readRecords } from '../../../src/formats/record/batch-reader.ts'
-import { recordBytes } from '../../../src/formats/record/batch-rewrite.ts'
 import { deepValidateRecords, validateBatch } from '../../../src/formats/record/batch-validation.ts'
 import { batchOf, cpu, TIME_MS, utf8 } from './batches.ts'
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { HEADER_BYTES } from '../../../src/formats/record/batch-format.ts'
-import { RecordCursor } from '../../../src/formats/record/record-cursor.ts'
+import { RecordCursor } from '../../../src/formats/record/batch-reader.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { batchOf, cpu, rawBatch, record, utf8 } from './batches.ts'
 

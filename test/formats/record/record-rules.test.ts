@@ -1,8 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { compressBatch } from '../../../src/formats/record/batch-compression.ts'
 import { HEADER_BYTES } from '../../../src/formats/record/batch-format.ts'
-import { validateBatches } from '../../../src/formats/record/batch-validation.ts'
-import { type RecordRules, refusedRecordsOf } from '../../../src/formats/record/record-rules.ts'
+import {
+  type RecordRules,
+  refusedRecordsOf,
+  validateBatches,
+} from '../../../src/formats/record/batch-validation.ts'
 import { RECORD_ERRORS_MAX } from '../../../src/model/limits.ts'
 import { batchOf, cpu, errorOf, rawBatch, record, TIME_MS, utf8 } from './batches.ts'
 

@@ -4,11 +4,11 @@ import { compressBatch } from '../../../src/formats/record/batch-compression.ts'
 import {
   attributesOf,
   stampLogAppendTime,
+  withProducer,
   writeBaseOffsetAndEpoch,
 } from '../../../src/formats/record/batch-format.ts'
-import { withProducer } from '../../../src/formats/record/batch-rewrite.ts'
 import { validateBatches } from '../../../src/formats/record/batch-validation.ts'
-import { readMarker } from '../../../src/formats/record/transaction-marker.ts'
+import { readMarker } from '../../../src/formats/record/special-batches.ts'
 import { batchOf, cpu } from '../../io/storage/fixtures.ts'
 import { commit, data } from '../../io/storage/transactions/transaction-fixtures.ts'
 

@@ -8,7 +8,7 @@ import {
   varlongBytes,
   writeVarint,
   writeVarlong,
-} from '../../../src/formats/record/varint.ts'
+} from '../../../src/formats/record/batch-format.ts'
 import { varintOfKafkajs, varlongOfKafkajs } from './kafkajs.ts'
 
 const INT32 = [

@@ -2,9 +2,12 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
 import { produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
-import { compressBatch, decompressRecords } from '../../../src/formats/record/batch-compression.ts'
+import {
+  compressBatch,
+  decompressRecords,
+  recordBytes,
+} from '../../../src/formats/record/batch-compression.ts'
 import { compressionOf, logAppendTimeOf } from '../../../src/formats/record/batch-format.ts'
-import { recordBytes } from '../../../src/formats/record/batch-rewrite.ts'
 import { validateBatches } from '../../../src/formats/record/batch-validation.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
 import { RECORD_ERRORS_MAX } from '../../../src/model/limits.ts'

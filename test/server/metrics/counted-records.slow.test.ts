@@ -1,7 +1,7 @@
 // The figures that predate queues and transactions must count jobs, and must not count markers.
 import { expect, it } from 'vitest'
 import { countRecords } from '../../../src/broker/fetch/fetch-data.ts'
-import { buildMarker } from '../../../src/formats/record/transaction-marker.ts'
+import { buildMarker } from '../../../src/formats/record/special-batches.ts'
 import { holdTransaction } from '../../client/admin/held-transaction.ts'
 import type { Stage } from '../../client/groups/stage.ts'
 import { refund, textTopic, valuesOf, withTransactions } from '../../client/transactions/stage.ts'

@@ -6,10 +6,10 @@ import {
   batchSizeOf,
   crcOf,
   HEADER_BYTES,
+  isEmptyBatch,
   leaderEpochOf,
   nextOffsetOf,
 } from '../../../src/formats/record/batch-format.ts'
-import { isEmptyBatch } from '../../../src/formats/record/empty-batch.ts'
 import type { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../src/io/storage/partition-log/partition-log.ts'
 import { baseOffsetOfLogFile, swapRangeOf } from '../../../src/io/storage/segment/segment-files.ts'

@@ -3,7 +3,7 @@
 import { toBase64Url } from '../../../src/base/bytes.ts'
 import type { Partition } from '../../../src/broker/partition/partition.ts'
 import { type RecordView, readBatchHeader, readRecords } from '../../../src/formats/record/batch-reader.ts'
-import { readMarker } from '../../../src/formats/record/transaction-marker.ts'
+import { readMarker } from '../../../src/formats/record/special-batches.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
 import { TRANSACTION_STATES, type TransactionState } from '../../../src/model/transactions.ts'

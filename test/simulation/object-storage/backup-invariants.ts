@@ -5,7 +5,7 @@ import { decodeRecord } from '../../../src/core/groups/record-format.ts'
 import type { ClusterImage } from '../../../src/core/metadata/cluster-image.ts'
 import { partitionDirectory } from '../../../src/core/object-storage/object-names.ts'
 import { baseOffsetOf } from '../../../src/formats/record/batch-format.ts'
-import { readMarker } from '../../../src/formats/record/transaction-marker.ts'
+import { readMarker } from '../../../src/formats/record/special-batches.ts'
 import { MANIFEST_NAME } from '../../../src/io/object-storage/backups/backup-catalog.ts'
 import {
   CONTENTS_FILE,

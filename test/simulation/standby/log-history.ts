@@ -2,7 +2,7 @@
 // of the records and the times of their commits.
 import type { ChecksumsAndCodecs } from '../../../src/base/cpu.ts'
 import { readBatchHeader, readRecords } from '../../../src/formats/record/batch-reader.ts'
-import { readMarker } from '../../../src/formats/record/transaction-marker.ts'
+import { readMarker } from '../../../src/formats/record/special-batches.ts'
 import type { Offset } from '../../../src/model/ids.ts'
 import { PUBLISHED_TIMER_HEADERS } from '../../../src/model/timers.ts'
 import { demand } from '../invariants/violation.ts'

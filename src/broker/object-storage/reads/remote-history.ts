@@ -15,10 +15,9 @@ import {
   maxTimestampOf,
   nextOffsetOf,
   producerIdOf,
+  withProducer,
 } from '../../../formats/record/batch-format.ts'
-import { withProducer } from '../../../formats/record/batch-rewrite.ts'
-import { emptyBatch } from '../../../formats/record/empty-batch.ts'
-import { neutralMarker } from '../../../formats/record/transaction-marker.ts'
+import { emptyBatch, neutralMarker } from '../../../formats/record/special-batches.ts'
 import type { PartitionObjects } from '../../../io/object-storage/log/partition-objects.ts'
 import { decodeProducerState } from '../../../io/object-storage/log/producer-tracker.ts'
 import { isDamage } from '../../../io/object-storage/log/range-check.ts'

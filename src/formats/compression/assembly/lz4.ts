@@ -1,4 +1,4 @@
-// An independent LZ4 block, with the rules of strict-lz4.ts for its end.
+// An independent LZ4 block, with the rules of strict-codecs.ts for its end.
 import { copyLiterals, copyMatch, DECLINED, isOutsideWindow } from './copy'
 
 const EXTENDED_LENGTH_MARKER: usize = 15

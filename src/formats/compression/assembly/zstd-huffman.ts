@@ -1,4 +1,4 @@
-// Huffman-coded literals (RFC 8878 section 4.2), with the rules of strict-zstd.ts.
+// Huffman-coded literals (RFC 8878 section 4.2), with the rules of strict-codecs.ts.
 import { bitsAt, endMarkOf, firstBitOf, highestBit, wordAt } from './bits'
 import { DECLINED } from './copy'
 import {

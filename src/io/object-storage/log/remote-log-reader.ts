@@ -20,12 +20,13 @@ import { type ReadStream, ReadStreams } from '../../../core/object-storage/read-
 import {
   baseOffsetOf,
   batchSizeOf,
+  isEmptyBatch,
   maxTimestampOf,
   nextOffsetOf,
 } from '../../../formats/record/batch-format.ts'
+import { RecordCursor } from '../../../formats/record/batch-reader.ts'
 import { decompressStoredBatch } from '../../../formats/record/batch-validation.ts'
-import { clipEmptyBatch, isEmptyBatch } from '../../../formats/record/empty-batch.ts'
-import { RecordCursor } from '../../../formats/record/record-cursor.ts'
+import { clipEmptyBatch } from '../../../formats/record/special-batches.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import {

@@ -21,8 +21,7 @@ import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { crc32c as crc32cByTable } from '../../../base/crc32c.ts'
 import { createPortableCodec } from '../../../formats/compression/portable-codecs.ts'
 import { createStrictCodec } from '../../../formats/compression/strict-codecs.ts'
-import { createWasmDecoder, type WasmDecoder } from '../../../formats/compression/wasm-decoder.ts'
-import type { Crc32 } from '../../../formats/compression/wasm-frames.ts'
+import { type Crc32, createWasmDecoder, type WasmDecoder } from '../../../formats/compression/wasm-decoder.ts'
 import { nodeUtil, nodeZlib, requireOptional } from './node-modules.ts'
 
 type Crc32c = (bytes: Uint8Array, previous?: number) => number

@@ -10,7 +10,7 @@ import {
   readBatchHeader,
   readRecords,
 } from '../../../formats/record/batch-reader.ts'
-import { readMarker } from '../../../formats/record/transaction-marker.ts'
+import { readMarker } from '../../../formats/record/special-batches.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { TransactionMarker } from '../../../model/transactions.ts'

@@ -10,7 +10,7 @@ import type {
 import { type EpochEntry, EpochHistory, type ReadonlyEpochHistory } from '../../../core/log/epoch-history.ts'
 import { TransactionScan } from '../../../core/log/transaction-state.ts'
 import { isControl } from '../../../formats/record/batch-format.ts'
-import { readMarker } from '../../../formats/record/transaction-marker.ts'
+import { readMarker } from '../../../formats/record/special-batches.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { fileErrorCodeOf, isNotFound, joinPath } from '../files/file-system.ts'
 import { baseOffsetOfLogFile, segmentFiles, swapRangeOf } from '../segment/segment-files.ts'

@@ -14,15 +14,15 @@ import {
   verifyExtent,
 } from '../../../core/keys/key-entry.ts'
 import { bytesOfWords } from '../../../core/keys/runs.ts'
-import { fitHeaderToRecords } from '../../../formats/record/batch-cut.ts'
+import { fitHeaderToRecords } from '../../../formats/record/batch-filter.ts'
 import {
   batchSizeOf,
   HEADER_BYTES,
+  isErasureMarker,
   maxTimestampOf,
   nextOffsetOf,
 } from '../../../formats/record/batch-format.ts'
-import { isErasureMarker } from '../../../formats/record/erasure-marker.ts'
-import { RecordCursor } from '../../../formats/record/record-cursor.ts'
+import { RecordCursor } from '../../../formats/record/batch-reader.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { readFully } from '../files/file-system.ts'

@@ -14,8 +14,7 @@ import {
   sliceOf,
 } from '../../../core/keys/key-entry.ts'
 import { KeyTail } from '../../../core/keys/key-tail.ts'
-import { baseOffsetOf, batchSizeOf } from '../../../formats/record/batch-format.ts'
-import { isErasureMarker } from '../../../formats/record/erasure-marker.ts'
+import { baseOffsetOf, batchSizeOf, isErasureMarker } from '../../../formats/record/batch-format.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { OffsetRange } from '../../../model/object-storage/offset-ranges.ts'

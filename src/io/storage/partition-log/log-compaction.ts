@@ -23,7 +23,7 @@ import {
   removedBelowForAppend,
 } from '../../../core/log/compaction.ts'
 import { KeyMap } from '../../../core/log/key-map.ts'
-import type { RecordCursor } from '../../../formats/record/record-cursor.ts'
+import type { RecordCursor } from '../../../formats/record/batch-reader.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { SegmentRemovedError } from '../files/file-pool.ts'

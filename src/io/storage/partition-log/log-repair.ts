@@ -3,8 +3,8 @@
 // the valid batches to a new file, which is renamed over the old one.
 import { AssertionError } from '../../../base/assert.ts'
 import { type CompactionLevel, repairConflict } from '../../../core/log/compaction.ts'
-import { HEADER_BYTES } from '../../../formats/record/batch-format.ts'
-import { clipEmptyBatch, isEmptyBatch } from '../../../formats/record/empty-batch.ts'
+import { HEADER_BYTES, isEmptyBatch } from '../../../formats/record/batch-format.ts'
+import { clipEmptyBatch } from '../../../formats/record/special-batches.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../../model/limits.ts'

@@ -26,7 +26,7 @@ import {
   leaderEpochOf,
   nextOffsetOf,
 } from '../../../formats/record/batch-format.ts'
-import { MARKER_BYTES } from '../../../formats/record/transaction-marker.ts'
+import { MARKER_BYTES } from '../../../formats/record/special-batches.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { type LeaderEpoch, type Offset, partitionKey } from '../../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../../model/limits.ts'

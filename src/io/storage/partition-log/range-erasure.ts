@@ -3,8 +3,7 @@
 // In this file, to erase means only that. It has nothing to do with the erasure of a key.
 import { concatBytes } from '../../../base/bytes.ts'
 import { TransactionScan } from '../../../core/log/transaction-state.ts'
-import { emptyBatch } from '../../../formats/record/empty-batch.ts'
-import { MARKER_BYTES } from '../../../formats/record/transaction-marker.ts'
+import { emptyBatch, MARKER_BYTES } from '../../../formats/record/special-batches.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { offsetAfter } from '../segment/tail-cache.ts'

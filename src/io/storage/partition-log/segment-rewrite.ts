@@ -9,24 +9,24 @@ import { AbortedBatches } from '../../../core/log/aborted-transactions.ts'
 import { type CompactionRecordFilter, hasCompactableKey, keySlice } from '../../../core/log/compaction.ts'
 import type { KeyMap } from '../../../core/log/key-map.ts'
 import type { ProducerState } from '../../../core/log/producer-state.ts'
-import { asNonTransactional, filterRecords } from '../../../formats/record/batch-compaction.ts'
+import { asNonTransactional, filterRecords } from '../../../formats/record/batch-filter.ts'
 import {
   baseOffsetOf,
   baseSequenceOf,
   isControl,
+  isEmptyBatch,
+  isErasureMarker,
   isTransactional,
   nextOffsetOf,
+  sequenceOf,
 } from '../../../formats/record/batch-format.ts'
-import { sequenceOf } from '../../../formats/record/batch-sequence.ts'
+import { RecordCursor } from '../../../formats/record/batch-reader.ts'
 import { decompressStoredBatch } from '../../../formats/record/batch-validation.ts'
 import {
   EMPTY_BATCH_OFFSETS_MAX,
   type EmptyBatchOffsetRange,
   emptyBatch,
-  isEmptyBatch,
-} from '../../../formats/record/empty-batch.ts'
-import { isErasureMarker } from '../../../formats/record/erasure-marker.ts'
-import { RecordCursor } from '../../../formats/record/record-cursor.ts'
+} from '../../../formats/record/special-batches.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { PooledFile } from '../files/file-pool.ts'

@@ -1,8 +1,8 @@
 // Finds offsets by timestamp, for ListOffsets. Skipped batches are verified too, because a corrupt timestamp could hide the match.
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { baseOffsetOf, baseTimestampOf, isControl } from '../../../formats/record/batch-format.ts'
+import { RecordCursor } from '../../../formats/record/batch-reader.ts'
 import { decompressStoredBatch } from '../../../formats/record/batch-validation.ts'
-import { RecordCursor } from '../../../formats/record/record-cursor.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { hasValidCrc, type ScanResult, scanBatches } from '../segment/batch-scan.ts'

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { baseOffsetOf } from '../../../../src/formats/record/batch-format.ts'
-import { emptyBatch } from '../../../../src/formats/record/empty-batch.ts'
+import { emptyBatch } from '../../../../src/formats/record/special-batches.ts'
 import { emptyRange } from '../../../../src/model/object-storage/remote-log.ts'
 import { cpu, TIME_MS, utf8 } from '../../../formats/record/batches.ts'
 import { DIRECTORY, KIB, MIB, StoredLog } from './stored-log.ts'

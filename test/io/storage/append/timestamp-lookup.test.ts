@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
-import { neutralMarker } from '../../../../src/formats/record/transaction-marker.ts'
+import { neutralMarker } from '../../../../src/formats/record/special-batches.ts'
 import type { FileSystem } from '../../../../src/io/storage/files/file-system.ts'
 import { SEGMENT_TIMES_FILE, UNSAVED_SEGMENTS_MAX } from '../../../../src/io/storage/state/segment-times.ts'
 import { batchOf, cpu, LOG_PATH, openTestLog, stamped, writeFile } from '../fixtures.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { entryCountOf } from '../../../../src/core/keys/runs.ts'
-import { erasureMarker } from '../../../../src/formats/record/erasure-marker.ts'
+import { erasureMarker } from '../../../../src/formats/record/special-batches.ts'
 import { cpu, seededRandom } from '../fixtures.ts'
 import { memoryDisk } from '../memory-disk.ts'
 import { compact } from '../upkeep/compaction-fixtures.ts'

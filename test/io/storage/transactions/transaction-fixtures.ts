@@ -2,9 +2,12 @@
 import { expect } from 'vitest'
 import { concatBytes } from '../../../../src/base/bytes.ts'
 import type { AbortedTransaction } from '../../../../src/core/log/aborted-transactions.ts'
-import { lastOffsetDeltaOf, writeBaseOffsetAndEpoch } from '../../../../src/formats/record/batch-format.ts'
-import { withProducer } from '../../../../src/formats/record/batch-rewrite.ts'
-import { buildMarker } from '../../../../src/formats/record/transaction-marker.ts'
+import {
+  lastOffsetDeltaOf,
+  withProducer,
+  writeBaseOffsetAndEpoch,
+} from '../../../../src/formats/record/batch-format.ts'
+import { buildMarker } from '../../../../src/formats/record/special-batches.ts'
 import type { MemoryFileSystem } from '../../../../src/io/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
 import { batchOf, cpu, LOG_PATH, openTestLog, type TestLogOptions } from '../fixtures.ts'

@@ -8,8 +8,11 @@ import {
   updateCrc,
   writeProducerFields,
 } from '../../../../src/formats/record/batch-format.ts'
-import { clipLeadingEmptyBatch } from '../../../../src/formats/record/empty-batch.ts'
-import { buildMarker, readMarker } from '../../../../src/formats/record/transaction-marker.ts'
+import {
+  buildMarker,
+  clipLeadingEmptyBatch,
+  readMarker,
+} from '../../../../src/formats/record/special-batches.ts'
 import type { FetchRepairBatches } from '../../../../src/io/storage/partition-log/log-repair.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
 import { cpu, joined } from '../fixtures.ts'

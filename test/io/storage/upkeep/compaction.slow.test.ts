@@ -4,7 +4,7 @@ import {
   recordsCountOf,
   writeBaseOffsetAndEpoch,
 } from '../../../../src/formats/record/batch-format.ts'
-import { emptyBatch } from '../../../../src/formats/record/empty-batch.ts'
+import { emptyBatch } from '../../../../src/formats/record/special-batches.ts'
 import type { MemoryFileSystem } from '../../../../src/io/storage/files/memory-file-system.ts'
 import { LOG_SETTINGS_DEFAULT } from '../../../../src/io/storage/partition-log/log-context.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'
