@@ -2,7 +2,7 @@
 
 import { render, type VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import { printableLine } from '../src/base/printable.ts'
+import { printableLine } from '../src/base/display.ts'
 import type { Auth } from '../src/client/browser.ts'
 import { ANONYMOUS_PRINCIPAL, userNameOf } from '../src/model/login.ts'
 import { ClientContext } from './app/client.ts'

@@ -38,7 +38,7 @@ const FIXED_CHUNKS = {
  * drop an unused file entirely but keep the top-level calls of a used one.
  */
 const SEPARATE_CHUNKS = {
-  bytes: ['base/bytes', 'base/codec'],
+  bytes: ['base/bytes', 'base/cpu'],
   errors: ['model/errors'],
   'permanent-error': ['client/groups/permanent-error'],
   codecs: ['client/typed/codecs/codec', 'client/typed/codecs/schema-codecs'],

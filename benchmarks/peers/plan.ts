@@ -1,6 +1,6 @@
 // The contenders and scenarios, and the choice among them.
 import { spawnSync } from 'node:child_process'
-import { splitList } from '../../dist/base/text-list.js'
+import { splitList } from '../../dist/base/parsing.js'
 import { UsageError } from '../../dist/cli/terminal/terminal.js'
 import { parseInteger } from '../../dist/cli/terminal/text-options.js'
 import type { ReadApi } from './clients/protocol.js'

@@ -1,5 +1,5 @@
 // The jobs of all scenarios, and the proof that each was processed.
-import { deferred } from '../../dist/base/async/deferred.js'
+import { deferred } from '../../dist/base/async/promises.js'
 
 /** About 60 bytes as JSON. */
 export interface Job {

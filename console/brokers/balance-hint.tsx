@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import { shellQuote } from '../../src/base/printable.ts'
+import { shellQuote } from '../../src/base/display.ts'
 import type { BrokerListing } from '../../src/client/browser.ts'
 import { Command } from '../ui/copy.tsx'
 import { underusedBroker } from './underused-broker.ts'

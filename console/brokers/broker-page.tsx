@@ -1,6 +1,6 @@
 import type { ComponentChildren, VNode } from 'preact'
 import { useCallback, useMemo } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { Admin, NodeId } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { useFreshness } from '../app/freshness.tsx'

@@ -1,7 +1,7 @@
 // What a recovery on each standby would lose.
 import type { VNode } from 'preact'
 import { useCallback } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { NodeId, StandbyDescription } from '../../src/client/browser.ts'
 import { recoveryLossText, STANDBY_STALE_MS } from '../../src/model/standby/standby-status.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'

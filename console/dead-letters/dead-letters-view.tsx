@@ -1,7 +1,7 @@
 // The view to inspect and replay the letters of a dead-letter topic, or those of one failed job.
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import { jobName } from '../../src/client/admin/queues/queue-text.ts'
 import type { DeadLetter, DeadLetterList, ReplayResult } from '../../src/client/browser.ts'
 import {

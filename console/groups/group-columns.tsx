@@ -1,4 +1,4 @@
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { GroupLag } from '../app/group-lags.ts'
 import { href } from '../app/route.ts'
 import { count, duration } from '../ui/format.ts'

@@ -1,7 +1,7 @@
 // The card of a group's page that shows its pending dead letters.
 import type { VNode } from 'preact'
 import { useCallback, useMemo } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { GroupDescription } from '../../src/client/browser.ts'
 import { useClient } from '../app/client.ts'
 import { usePoll } from '../app/poll.ts'

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { GroupDescription, GroupMember, GroupPartition } from '../../src/client/browser.ts'
 import { href } from '../app/route.ts'
 import { count, duration } from '../ui/format.ts'

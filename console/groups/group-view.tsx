@@ -1,6 +1,7 @@
+import './groups.css'
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import { type GroupPartition, type PositionReset, VltavaError } from '../../src/client/browser.ts'
 import { shownVerdict } from '../../src/model/group-lag.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
@@ -19,7 +20,6 @@ import { type GroupHistory, LagCharts, sampleGroup } from './lag-charts.tsx'
 import { useReadableTopics } from './readable-topics.ts'
 import { ResetDialog } from './reset-dialog.tsx'
 import { VERDICTS } from './verdict.tsx'
-import './groups.css'
 
 export function GroupView({ group }: { readonly group: string }): VNode {
   const client = useClient()

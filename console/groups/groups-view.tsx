@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import { type GroupLag, type GroupLags, useGroupLags } from '../app/group-lags.ts'
 import { useIsPartlyHidden } from '../app/permissions.ts'
 import { href, useRoute } from '../app/route.ts'

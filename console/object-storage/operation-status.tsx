@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { BackupDescription } from '../../src/client/admin/object-storage/backup-admin.ts'
 import type { RestoreDescription } from '../../src/client/admin/object-storage/restore-admin.ts'
 import { count, plural } from '../ui/format.ts'

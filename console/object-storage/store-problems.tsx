@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useCallback } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { ClusterProblem } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { healthPollIntervalMs, usePoll } from '../app/poll.ts'

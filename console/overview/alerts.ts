@@ -1,5 +1,5 @@
 // Shows the result of the health check as cards. It finds no problem of its own. No I/O.
-import { printableLine, shellQuote, withOptions } from '../../src/base/printable.ts'
+import { printableLine, shellQuote, withOptions } from '../../src/base/display.ts'
 import type { BrokerResult } from '../../src/client/admin/cluster-summary-admin.ts'
 import type { ClusterHealth } from '../../src/client/browser.ts'
 import type { ProblemSeverity } from '../../src/model/problems.ts'

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { BrokerResult, BrokerStats } from '../../src/client/admin/cluster-summary-admin.ts'
 import { useFreshness } from '../app/freshness.tsx'
 import { href } from '../app/route.ts'

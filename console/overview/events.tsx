@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useMemo, useRef, useState } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { TopicHealthSnapshot } from '../../src/client/admin/cluster-summary-admin.ts'
 import { useClient } from '../app/client.ts'
 import { usePoll } from '../app/poll.ts'

@@ -1,5 +1,5 @@
 // Chooses the pages of the console that a problem's card links to. No I/O.
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { ClusterProblem } from '../../src/client/browser.ts'
 import type { AclOperation } from '../../src/model/acls.ts'
 import type { NodeId } from '../../src/model/ids.ts'

@@ -2,7 +2,7 @@
 import './queues.css'
 import type { VNode } from 'preact'
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
-import { printable, printableLine } from '../../src/base/printable.ts'
+import { printable, printableLine } from '../../src/base/display.ts'
 import { parseJobName } from '../../src/client/admin/queues/queue-text.ts'
 import {
   describeCancellation,

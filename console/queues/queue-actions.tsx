@@ -1,7 +1,7 @@
 // The buttons of a queue's page. Each opens a dialog, which says what will happen and shows the error if it does not.
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { QueueDescription } from '../../src/client/browser.ts'
 import type { AclOperation } from '../../src/model/acls.ts'
 import { SHORT_TIMEOUT } from '../app/client.ts'

@@ -1,7 +1,7 @@
 // The card that lists a queue's recent jobs or those in one state, or looks one up. The state, the page and the job are in the URL.
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import { jobName, parseJobName } from '../../src/client/admin/queues/queue-text.ts'
 import type { JobAddress, JobList, ListedJobState, QueueDescription } from '../../src/client/browser.ts'
 import { jobTopics } from '../../src/client/job-lookup.ts'

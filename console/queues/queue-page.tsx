@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import { describePauseReason } from '../../src/client/admin/queues/queue-description.ts'
 import { describeConflict } from '../../src/client/admin/queues/queue-text.ts'
 import { type QueueDescription, VltavaError } from '../../src/client/browser.ts'

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import { describePauseReason } from '../../src/client/admin/queues/queue-description.ts'
 import { describeHold, hasJobControls, jobControlTexts } from '../../src/client/admin/queues/queue-text.ts'
 import type { QueueDescription, QueueMember, QueuePartition, QueueTopic } from '../../src/client/browser.ts'

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useCallback } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { QueueAdmin, QueueDescription, QueueListing } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT } from '../app/client.ts'
 import { useIsPartlyHidden } from '../app/permissions.ts'

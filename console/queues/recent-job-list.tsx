@@ -1,7 +1,7 @@
 // The default list of a queue's page: its latest jobs with their outcomes.
 import type { VNode } from 'preact'
 import { useCallback, useMemo } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import { jobName } from '../../src/client/admin/queues/queue-text.ts'
 import type { JobAddress } from '../../src/client/browser.ts'
 import { Client } from '../../src/client/client.ts'

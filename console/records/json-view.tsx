@@ -1,6 +1,6 @@
 import type { ComponentChildren, VNode } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import { count } from '../ui/format.ts'
 import { type JsonLine, outlineJson, tokenizeJson } from './logic/json-outline.ts'
 import {

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { DeadLetterInfo } from '../../src/client/browser.ts'
 
 const SHOWN_TEXT_MAX_CHARACTERS = 300

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useEffect, useMemo, useState } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { Client, ConsumerRecord } from '../../src/client/browser.ts'
 import { ERASED_HEADER } from '../../src/model/keys.ts'
 import { useClient } from '../app/client.ts'

@@ -1,6 +1,6 @@
 import type { ComponentChildren, VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { ConsumerRecord } from '../../src/client/browser.ts'
 import { describeBlockingTransaction } from '../../src/client/common/records.ts'
 import { hasDeadLetterPrefix, topicProgressGroup } from '../../src/model/queues/dead-letter-format.ts'

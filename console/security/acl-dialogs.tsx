@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import { OPERATIONS_BY_RESOURCE } from '../../src/core/security/operations.ts'
 import {
   ACL_WILDCARD,

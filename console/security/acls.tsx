@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useCallback } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import { ACL_WILDCARD, type Acl, ANY_PRINCIPAL, aclKey, aclMatcher } from '../../src/model/acls.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePermissions } from '../app/permissions.ts'

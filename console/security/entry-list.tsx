@@ -1,7 +1,7 @@
 // The frame that the lists of users, ACLs and quotas share.
 import type { ComponentChildren, VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import { useFreshness } from '../app/freshness.tsx'
 import { pollIntervalMs, usePoll } from '../app/poll.ts'
 import { plural } from '../ui/format.ts'

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import { looksLikeSeveralPrincipals } from '../../src/client/common/acl-shorthands.ts'
 import { userNameOf } from '../../src/model/login.ts'
 import {

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useRef, useState } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { DeletedUser, UserListing } from '../../src/client/browser.ts'
 import { looksLikeSeveralPrincipals } from '../../src/client/common/acl-shorthands.ts'
 import { describeSchedule } from '../../src/model/timers.ts'

@@ -1,7 +1,7 @@
 // Schedules with their next runs, for the timers of a topic and for the page of a queue.
 import type { VNode } from 'preact'
 import { useCallback, useMemo } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { PendingTimer, QueueDescription, TimerList } from '../../src/client/browser.ts'
 import { describeSchedule } from '../../src/model/timers.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'

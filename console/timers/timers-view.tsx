@@ -1,7 +1,7 @@
 // The tab of a topic that shows its schedules and delayed records, and cancels them.
 import type { VNode } from 'preact'
 import { useCallback, useMemo, useState } from 'preact/hooks'
-import { operand, printableLine } from '../../src/base/printable.ts'
+import { operand, printableLine } from '../../src/base/display.ts'
 import type { PendingTimer, TimerCount, TimerList } from '../../src/client/browser.ts'
 import {
   type CancellationOutcome,

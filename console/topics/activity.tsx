@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { GroupLag, QueueLag } from '../app/group-lags.ts'
 import { href } from '../app/route.ts'
 import { GROUP_COLUMNS } from '../groups/group-columns.tsx'

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
-import { operand } from '../../src/base/printable.ts'
+import { operand } from '../../src/base/display.ts'
 import type { Admin, PartitionDescription } from '../../src/client/browser.ts'
 import { describeDamagedTier } from '../../src/model/object-storage/offset-ranges.ts'
 import { isAliveAmong, offlineReason } from '../../src/model/offline-cause.ts'

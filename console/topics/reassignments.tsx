@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
-import { splitList } from '../../src/base/text-list.ts'
+import { splitList } from '../../src/base/parsing.ts'
 import type { Admin, OngoingReassignment, PartitionView, WantedReplicas } from '../../src/client/browser.ts'
 import { partitionName } from '../../src/model/ids.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { Admin } from '../../src/client/browser.ts'
 import {
   newTopicConfigFromInput,

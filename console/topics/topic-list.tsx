@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useCallback, useMemo, useState } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { TopicHealth, TopicHealthSnapshot } from '../../src/client/admin/cluster-summary-admin.ts'
 import { PARTITION_CONDITIONS } from '../../src/formats/protocol/surveys.ts'
 import { isInternalTopicName } from '../../src/model/topic-name.ts'

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import type { ConfigChange } from '../../src/client/admin/retention/config-changes.ts'
 import type { DeletionPreview } from '../../src/client/admin/retention/preview-deletion.ts'
 import type { ConfigDescription } from '../../src/client/browser.ts'

@@ -1,7 +1,7 @@
 // Display formatting of numbers and times. null means an unknown value.
-import { count } from '../../src/base/number-text.ts'
+import { count } from '../../src/base/display.ts'
 
-export { byteSize, count, duration, plural } from '../../src/base/number-text.ts'
+export { byteSize, count, duration, plural } from '../../src/base/display.ts'
 
 /** Like `count`, but keeps a small rate from reading 0. */
 export function rate(value: number): string {

@@ -1,5 +1,5 @@
 import type { ComponentChildren, VNode } from 'preact'
-import { printableLine } from '../../src/base/printable.ts'
+import { printableLine } from '../../src/base/display.ts'
 import { VltavaError } from '../../src/client/browser.ts'
 import type { Polled } from '../app/poll.ts'
 

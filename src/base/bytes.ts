@@ -1,5 +1,4 @@
 // Byte helpers that avoid Buffer, so that they also run in browsers.
-import { toByteString } from './byte-string.ts'
 
 /** An alias for exported types: tsc would infer `Uint8Array<...>`, which TypeScript before 5.7 rejects. */
 export type Bytes = Uint8Array
@@ -75,4 +74,20 @@ export function fromBase64(text: string): Uint8Array {
 export function isZero(bytes: Uint8Array, start: number, end: number): boolean {
   for (let i = start; i < end; i++) if (bytes[i] !== 0) return false
   return true
+}
+
+/** The most bytes passed to one call of `String.fromCharCode`, because JavaScript engines limit the number of arguments. */
+const STEP_BYTES = 4096
+
+/** A string with one character for each byte, so that bytes can be the key of a Map. Such strings sort as their bytes do. */
+export function toByteString(bytes: Uint8Array): string {
+  if (bytes.length <= STEP_BYTES) return Reflect.apply(String.fromCharCode, null, bytes) as string
+  let text = ''
+  for (let at = 0; at < bytes.length; at += STEP_BYTES)
+    text += toByteString(bytes.subarray(at, at + STEP_BYTES))
+  return text
+}
+
+export function fromByteString(text: string): Uint8Array {
+  return Uint8Array.from(text, (character) => character.charCodeAt(0))
 }

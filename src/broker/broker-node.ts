@@ -2,7 +2,7 @@
 // that matter most are described in requests/produce-handler.ts and fetch/fetch-handler.ts.
 
 import type { TaskScope } from '../base/async/task-scope.ts'
-import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
+import { ThresholdWaiters } from '../base/async/waiting.ts'
 import { type ClusterImage, isBrokerActive, ordinaryBrokers } from '../core/metadata/cluster-image.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../formats/protocol/api.ts'
 import { describeQuorum } from '../formats/protocol/cluster-admin.ts'

@@ -1,6 +1,6 @@
 // `vltava config describe | alter`: shows and changes the configs of a topic or a group, and the dynamic settings of brokers.
 import type { Command } from 'commander'
-import { printableLine } from '../base/printable.ts'
+import { printableLine } from '../base/display.ts'
 import type { Admin } from '../client/admin/admin.ts'
 import type { AlterConfigsOptions, ConfigDescription } from '../client/admin/config-calls.ts'
 import {

@@ -1,7 +1,7 @@
 // `vltava consume` prints the records of topics. It reads them with plain consumers, as a member of a consumer group (--group), or as a
 // worker of a queue (--queue). This file checks the options, picks the reader, and formats the records.
 import type { Command } from 'commander'
-import { printable } from '../base/printable.ts'
+import { printable } from '../base/display.ts'
 import type { Client } from '../client/client.ts'
 import { type StartPosition as ClientPosition, countsFromEnd } from '../client/cluster/start-position.ts'
 import { parseToken } from '../client/common/token.ts'

@@ -1,7 +1,7 @@
 // `vltava explain <topic>/<partition>` shows every change of a partition's leader and ISR, with its cause. It reads them from the
 // controllers' metadata log.
 import type { Command } from 'commander'
-import { printableLine } from '../base/printable.ts'
+import { printableLine } from '../base/display.ts'
 import type { TopicListing } from '../client/admin/describe-topic.ts'
 import type { Client } from '../client/client.ts'
 import type { PartitionView } from '../client/cluster/cluster-view.ts'

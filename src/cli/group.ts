@@ -2,7 +2,7 @@
 // accepts the command lines of rpk and kafka-consumer-groups. A verdict sums up the lag of a group or a partition; LAG_STATUS_HELP defines
 // each.
 import type { Command, OptionValues } from 'commander'
-import { printableLine } from '../base/printable.ts'
+import { printableLine } from '../base/display.ts'
 import type { GroupLagSummary } from '../client/admin/cluster-summary-admin.ts'
 import type { GroupAdmin, GroupListing } from '../client/admin/group-admin.ts'
 import type { GroupDescription, GroupPartition } from '../client/admin/group-description.ts'

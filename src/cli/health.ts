@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Command, Option } from 'commander'
-import { printableLine } from '../base/printable.ts'
+import { printableLine } from '../base/display.ts'
 import { expandTilde, readSettings } from '../server/config.ts'
 import { readConfigFile } from '../server/config-file.ts'
 import type { ConfigSource } from '../server/config-sources.ts'

@@ -3,8 +3,8 @@
 
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
+import { printable } from '../base/display.ts'
 import { silentLog } from '../base/log.ts'
-import { printable } from '../base/printable.ts'
 import { fileErrorCodeOf } from '../io/storage/files/file-system.ts'
 import {
   type VerifyProgress,

@@ -1,7 +1,7 @@
 // The CLI entry point: runs a command and maps its errors to exit codes (0 success, 1 failure, 2 usage error, 130 interrupted).
 
 import { Command, CommanderError } from 'commander'
-import { stackWithCauses } from '../base/error-causes.ts'
+import { stackWithCauses } from '../base/errors.ts'
 import { VERSION } from '../base/version.ts'
 import { toVltavaError, VltavaError } from '../model/errors.ts'
 import { COMMAND_GROUPS, COMMANDS } from './commands.ts'

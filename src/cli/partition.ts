@@ -2,9 +2,9 @@
 // never in the ISR and so delays no write; `promote` does the reverse. The messages call a synchronous replica a "voter", which has nothing
 // to do with the controllers' votes. `reassign` moves replicas to other brokers, like kafka-reassign-partitions.
 import type { Command } from 'commander'
-import { plural } from '../base/number-text.ts'
-import { decodeText } from '../base/text-encoding.ts'
-import { splitList } from '../base/text-list.ts'
+import { plural } from '../base/display.ts'
+import { splitList } from '../base/parsing.ts'
+import { decodeText } from '../base/unicode.ts'
 import type { Admin } from '../client/admin/admin.ts'
 import { waitingMoves } from '../client/admin/drain-plan.ts'
 import type { LeaderElection } from '../client/admin/elections.ts'

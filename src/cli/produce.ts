@@ -2,7 +2,7 @@
 // reads the input. Normally each record is sent on its own (records/produce-run.ts). With an id or a condition, the whole input is one
 // "append", which is stored completely or not at all (records/append-run.ts).
 import type { Command } from 'commander'
-import { duration } from '../base/number-text.ts'
+import { duration } from '../base/display.ts'
 import { DURATION_FORMS, parseDurationMs } from '../base/units.ts'
 import type { Client } from '../client/client.ts'
 import { parseVersion } from '../client/keys/versions.ts'

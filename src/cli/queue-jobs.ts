@@ -1,8 +1,7 @@
 // `vltava queue jobs | status | retry | cancel | purge | result`: the commands that inspect and change the jobs of a queue. A job is "in
 // backoff" while it waits for its next attempt after a failure.
 import type { Command } from 'commander'
-import { duration } from '../base/number-text.ts'
-import { printableLine } from '../base/printable.ts'
+import { duration, printableLine } from '../base/display.ts'
 import {
   JOB_LIST_MAX,
   type JobAddress,

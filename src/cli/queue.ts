@@ -2,8 +2,7 @@
 // its set of delivery rules, such as attempts, backoff and rate limit. Workers normally set it with their options when they join. Pinning
 // it keeps them from changing it.
 import type { Command } from 'commander'
-import { duration } from '../base/number-text.ts'
-import { printableLine } from '../base/printable.ts'
+import { duration, printableLine } from '../base/display.ts'
 import { unlessCallEnded } from '../client/admin/admin-call.ts'
 import type { QueueAdmin, QueueListing } from '../client/admin/queues/queue-admin.ts'
 import {

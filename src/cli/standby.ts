@@ -1,7 +1,7 @@
 // `vltava standby add | status | promote | remove`. A standby is a node that copies the whole cluster, usually in another region, and never
 // leads, votes or delays a write. `status` shows how much a recovery from each standby's point would lose.
 import type { Command } from 'commander'
-import { printableLine } from '../base/printable.ts'
+import { printableLine } from '../base/display.ts'
 import type { StandbyDescription } from '../client/admin/standby-admin.ts'
 import type { NodeId } from '../model/ids.ts'
 import { nodesText, recoveryLossText } from '../model/standby/standby-status.ts'

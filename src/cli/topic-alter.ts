@@ -1,7 +1,7 @@
 // `vltava topic alter` adds partitions to a topic, and changes its configs and its replication factor. Those are separate requests, so it
 // validates the later ones first where it can.
 import type { Command } from 'commander'
-import { splitList } from '../base/text-list.ts'
+import { splitList } from '../base/parsing.ts'
 import type { Admin } from '../client/admin/admin.ts'
 import type { ReplicationFactorProgress } from '../client/admin/replication-factor.ts'
 import { REPLICAS_MAX } from '../model/limits.ts'

@@ -1,9 +1,7 @@
 // `vltava transaction list | describe | abort`. A hanging transaction is open in a partition, but no coordinator will end it, so it blocks
 // read_committed consumers until an operator aborts it.
 import { type Command, Option } from 'commander'
-import { duration } from '../base/number-text.ts'
-import { printableLine } from '../base/printable.ts'
-import { utcText } from '../base/utc-text.ts'
+import { duration, printableLine, utcText } from '../base/display.ts'
 import type {
   TransactionAdmin,
   TransactionDescription,

@@ -3,8 +3,8 @@
 
 import { createReadStream } from 'node:fs'
 import type { Command } from 'commander'
-import { printable, printableLine } from '../base/printable.ts'
-import { splitList } from '../base/text-list.ts'
+import { printable, printableLine } from '../base/display.ts'
+import { splitList } from '../base/parsing.ts'
 import {
   CHECK_ID_BY_NAME,
   CHECK_NAMES,

@@ -15,8 +15,7 @@ import {
 } from './common/client-options.ts'
 import { createDefaultLog } from './common/environment.ts'
 
-export type { Log, LogFields } from '../base/log.ts'
-export type { Logger } from '../base/logger-adapter.ts'
+export type { Log, LogFields, Logger } from '../base/log.ts'
 export type { Duration, Size } from '../base/units.ts'
 export type { RecordHeader } from '../formats/record/batch-builder.ts'
 export type { Acl, AclOperation, AclPattern, AclPermission, AclResource } from '../model/acls.ts'

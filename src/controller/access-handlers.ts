@@ -1,7 +1,7 @@
 // The active controller's handlers for users, ACLs and quotas. The broker that forwarded a request has already authorized it.
 //
 // This file also keeps SCRAM salts and keys inside the cluster, since they would allow offline password guessing (SEC-36).
-import { countWhile } from '../base/count-while.ts'
+import { countWhile } from '../base/collections.ts'
 import type { AccessImage, ClusterImage } from '../core/metadata/cluster-image.ts'
 import {
   type AccessContext,

@@ -1,7 +1,7 @@
 // The active controller's handlers for the requests of operators about topics, configs, elections, reassignments, brokers and standbys.
 // Most handlers only run the matching command from src/core/metadata/decisions/, and respond once its records are committed.
 import type { Clock } from '../base/clock.ts'
-import { RateLimitedLog } from '../base/rate-limited-log.ts'
+import { RateLimitedLog } from '../base/log.ts'
 import { type ClusterImage, partitionsOf } from '../core/metadata/cluster-image.ts'
 import {
   decideCordonBroker,

@@ -5,7 +5,7 @@
 // This file tracks when each controller was last heard from, and decide-voters.ts chooses each step. It needs no timer: a learner
 // responds to every Raft heartbeat, and each of its messages triggers the next step.
 
-import type { TaskRun } from '../base/async/task-monitor.ts'
+import type { TaskRun } from '../base/async/task-scope.ts'
 import { type ClusterImage, hasVote, isStandbyNode } from '../core/metadata/cluster-image.ts'
 import {
   type ControllerIdentity,

@@ -8,11 +8,9 @@
 //
 // An incarnation is one run of a broker's process. A broker that restarts keeps its id, but has a new incarnation id and broker epoch.
 
-import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
-import { setTimerAfterIo } from '../base/async/timer-after-io.ts'
-import type { Clock, Timer } from '../base/clock.ts'
-import { RUNNING_TIME_TICK_MS, RunningTime } from '../base/running-time.ts'
-import { untilNextTickMs } from '../base/ticks.ts'
+import { setTimerAfterIo } from '../base/async/deadlines.ts'
+import { ThresholdWaiters } from '../base/async/waiting.ts'
+import { type Clock, RUNNING_TIME_TICK_MS, RunningTime, type Timer, untilNextTickMs } from '../base/clock.ts'
 import { BrokerHealth, type HealthReport, StandbyReports } from '../core/metadata/broker-health.ts'
 import {
   BrokerLiveness,

@@ -1,7 +1,7 @@
 // The committed metadata log in memory, and the long-polling fetches that wait on it. A few entries from before the latest
 // snapshot are retained; a broker that needs older ones fetches the snapshot.
 import { assert } from '../base/assert.ts'
-import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
+import { InterruptibleSleep } from '../base/async/waiting.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Entry } from '../core/raft/messages.ts'
 import type { Snapshot } from '../core/raft/raft-log.ts'

@@ -4,7 +4,7 @@
 // A voter takes part in Raft's elections and commits, and a learner follows the log without a vote. The `Voter` class runs either. The
 // formation is the cluster id with the initial voters, and `ClusterFormation` loads it, copies it from another controller, or founds it.
 import { assert } from '../base/assert.ts'
-import { deferred } from '../base/async/deferred.ts'
+import { deferred } from '../base/async/promises.ts'
 import type { TaskScope } from '../base/async/task-scope.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../core/metadata/cluster-image.ts'
 import type { ResponseOf } from '../formats/protocol/api.ts'

@@ -1,5 +1,5 @@
 // The findings for `vltava cluster health` that only the active controller can make, because it has the brokers' heartbeats.
-import { plural } from '../base/number-text.ts'
+import { plural } from '../base/display.ts'
 import type { BrokerHealth } from '../core/metadata/broker-health.ts'
 import {
   type ClusterImage,

@@ -8,9 +8,8 @@
 // that this controller has proposed. If the controller loses its leadership, it discards that image and fails the waiting commands.
 
 import { assert } from '../base/assert.ts'
-import { AdaptiveTimeout } from '../base/async/adaptive-timeout.ts'
-import type { TaskRun } from '../base/async/task-monitor.ts'
-import { NEVER, type TaskScope } from '../base/async/task-scope.ts'
+import { AdaptiveTimeout } from '../base/async/deadlines.ts'
+import { NEVER, type TaskRun, type TaskScope } from '../base/async/task-scope.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import type { ExpiredBroker } from '../core/metadata/broker-liveness.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../core/metadata/cluster-image.ts'

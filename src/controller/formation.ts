@@ -10,7 +10,7 @@
 // A node's *membership* is the formation together with the node's own place in it: `isVoter` for an initial voter, and `takesPart` unless
 // its directory must stay out of the quorum. The *hard state* is Raft's term and vote. *Auto-join* is the active controller giving a
 // learner a vote without an operator.
-import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
+import { InterruptibleSleep } from '../base/async/waiting.ts'
 import { randomId } from '../base/random.ts'
 import { type Infer, SchemaError } from '../base/schema.ts'
 import { type ClusterImage, sameMembers } from '../core/metadata/cluster-image.ts'

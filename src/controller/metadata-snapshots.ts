@@ -1,11 +1,10 @@
 // A controller's snapshots of the metadata: their format, their files, and when the next one is written. On disk and on the wire, a
 // snapshot is record batches with one snapshot record per value, and the Raft term as the leader epoch.
 
-import type { TaskRun } from '../base/async/task-monitor.ts'
-import { NEVER, type TaskLoop, type TaskScope } from '../base/async/task-scope.ts'
+import { NEVER, type TaskLoop, type TaskRun, type TaskScope } from '../base/async/task-scope.ts'
 import { concatBytes } from '../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../base/cpu.ts'
-import { messageWithCauses } from '../base/error-causes.ts'
+import { messageWithCauses } from '../base/errors.ts'
 import type { ClusterImage } from '../core/metadata/cluster-image.ts'
 import {
   imageOfRecords,

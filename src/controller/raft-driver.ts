@@ -2,9 +2,8 @@
 // batches, which say what to send, what to store and what to apply, and this driver carries them out. Writes run asynchronously, one at a
 // time and in order. Messages that depend on durable state, such as votes, wait for their write (RAFT-01).
 
-import { AdaptiveTimeout } from '../base/async/adaptive-timeout.ts'
-import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
-import { WakeTimer } from '../base/async/wake-timer.ts'
+import { AdaptiveTimeout, WakeTimer } from '../base/async/deadlines.ts'
+import { InterruptibleSleep } from '../base/async/waiting.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import type { VoterChange as MetadataVoterChange } from '../core/metadata/decisions/decision.ts'
 import type { Entry, ReceivedMessage } from '../core/raft/messages.ts'

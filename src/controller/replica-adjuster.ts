@@ -3,8 +3,7 @@
 // `decideAdjustReplicas` chooses. This file schedules the steps, collects what they need from the brokers' heartbeats, and handles the
 // requests that set or describe a replication factor.
 
-import type { TaskRun } from '../base/async/task-monitor.ts'
-import type { Task } from '../base/async/task-scope.ts'
+import type { Task, TaskRun } from '../base/async/task-scope.ts'
 import type { Timer } from '../base/clock.ts'
 import { type ClusterImage, findTopic, ordinaryBrokers, topicNamed } from '../core/metadata/cluster-image.ts'
 import {

@@ -6,13 +6,12 @@
 //
 // Nothing about a check is stored, so the next active controller checks again.
 
-import { type Deferred, deferred } from '../base/async/deferred.ts'
-import { settledWithin } from '../base/async/settled-within.ts'
-import type { TaskRun } from '../base/async/task-monitor.ts'
-import { NEVER, type TaskLoop, type TaskScope } from '../base/async/task-scope.ts'
-import { type Backoff, backoffDelayMs } from '../base/backoff.ts'
+import { type Deferred, deferred } from '../base/async/promises.ts'
+import { NEVER, type TaskLoop, type TaskRun, type TaskScope } from '../base/async/task-scope.ts'
+import { settledWithin } from '../base/async/waiting.ts'
 import { valuesWhere } from '../base/layered-map.ts'
-import { RateLimitedLog } from '../base/rate-limited-log.ts'
+import { RateLimitedLog } from '../base/log.ts'
+import { type Backoff, backoffDelayMs } from '../base/pacing.ts'
 import {
   type ClusterImage,
   isBrokerUnfenced,

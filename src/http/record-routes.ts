@@ -4,7 +4,7 @@
 // A write uses one of two client calls. An append is atomic, and can have guards: an id that makes a retry harmless, and a condition on the
 // key's version. A send is an ordinary produce, which a POST uses if it is delayed, or if it has no guards and the topic has no key index.
 
-import { fromByteString } from '../base/byte-string.ts'
+import { fromByteString } from '../base/bytes.ts'
 import { DURATION_FORMS, parseDurationMs } from '../base/units.ts'
 import type { TopicView } from '../client/cluster/cluster-view.ts'
 import { showValue } from '../client/common/options.ts'

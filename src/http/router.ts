@@ -7,8 +7,8 @@
 // A *stream* is an append-only sequence of messages under one path, in the Durable Streams protocol. A *live read* is a long poll or an
 // event stream, which stays open for new records.
 
-import { stackWithCauses } from '../base/error-causes.ts'
-import { RateLimitedLog } from '../base/rate-limited-log.ts'
+import { stackWithCauses } from '../base/errors.ts'
+import { RateLimitedLog } from '../base/log.ts'
 import type { Client } from '../client/client.ts'
 import { requireOwnRequest } from '../client/common/environment.ts'
 import { showValue } from '../client/common/options.ts'

@@ -5,8 +5,7 @@
 // `definite` means that the failed request had no effect: no replica appended its records. After an indefinite error they may still become
 // visible (CHK-0). NOT_LEADER_OR_FOLLOWER is indefinite because a leader can lose leadership after the append (KAFKA-13574).
 
-import { brandErrorClass } from '../base/error-brand.ts'
-import { messageWithCauses } from '../base/error-causes.ts'
+import { brandErrorClass, messageWithCauses } from '../base/errors.ts'
 import { isError } from '../base/type-checks.ts'
 import type { LeaderEpoch, Offset } from './ids.ts'
 
@@ -319,9 +318,8 @@ export const ERRORS = {
 
 export type ErrorName = keyof typeof ERRORS
 
-const nameByCode: ReadonlyMap<number, ErrorName> = new Map(
-  (Object.keys(ERRORS) as ErrorName[]).map((name) => [ERRORS[name].code, name]),
-)
+const nameByCode: ReadonlyMap<number, ErrorName> = /* @__PURE__ */ (() =>
+  new Map((Object.keys(ERRORS) as ErrorName[]).map((name) => [ERRORS[name].code, name])))()
 
 /** Returns UNKNOWN_SERVER_ERROR for an unknown code, such as one from a newer server. */
 export function errorNameForCode(code: number): ErrorName {

@@ -1,6 +1,6 @@
 // Even shares of replicas and of preferred leaders: first within each topic, because topics differ in traffic, and then in total (ADR 49).
 // New partitions, changes of the replication factor, drains, balances and moves of the cluster all count and choose with this file.
-import { groupBy } from '../base/group-by.ts'
+import { groupBy } from '../base/collections.ts'
 import type { NodeId } from './ids.ts'
 
 /** How many replicas, or how many preferred leaders, each broker has. */

@@ -2,7 +2,7 @@
 //
 // A replica is *eligible* if it is in the ISR or the ELR. An eligible replica counts as *complete*, which means that it should have all
 // acknowledged records, unless crash recovery has truncated its log.
-import { operand, withOptions } from '../base/printable.ts'
+import { operand, withOptions } from '../base/display.ts'
 import type { NodeId, PartitionIndex } from './ids.ts'
 
 export interface OfflinePartition {

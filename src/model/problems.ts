@@ -1,6 +1,6 @@
 // Every problem that Vltava can report. `cluster health`, the console's overview, the metrics and the alert rules all use this table.
 
-import { operand, shellQuote, withOptions } from '../base/printable.ts'
+import { operand, shellQuote, withOptions } from '../base/display.ts'
 import type { NodeId, Offset, PartitionIndex } from './ids.ts'
 
 /**

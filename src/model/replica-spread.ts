@@ -5,7 +5,7 @@
 // The controller's placement, the draining of a broker, the balancer and the health check all use this one rule. So none of them undoes a
 // choice of another, or reports it as a problem.
 
-import { groupBy } from '../base/group-by.ts'
+import { groupBy } from '../base/collections.ts'
 import type { NodeId } from './ids.ts'
 import { REPLICAS_MAX, REPLICAS_PER_BROKER_MAX } from './limits.ts'
 

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { join } from 'node:path'
 import type { Log } from '../base/log.ts'
-import { detectEncoding } from '../base/text-encoding.ts'
+import { detectEncoding } from '../base/unicode.ts'
 import { CLUSTER_SECRET_MIN_BYTES, SECRET_FILE_MAX_BYTES } from '../model/limits.ts'
 import type { NodeConfig } from './config.ts'
 import { invalidSettingError } from './config-sources.ts'

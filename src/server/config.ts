@@ -2,7 +2,7 @@
 // core/metadata/settings/node-settings.ts says which values are allowed.
 import { existsSync } from 'node:fs'
 import { homedir, hostname } from 'node:os'
-import { splitList } from '../base/text-list.ts'
+import { splitList } from '../base/parsing.ts'
 import { isQuantityUnit, plainConfigRate, readQuantity } from '../base/units.ts'
 import { allowedValues, canonicalValue } from '../core/metadata/settings/config-values.ts'
 import {

@@ -2,7 +2,7 @@
 // remedy.
 import { constants, lstatSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve, sep } from 'node:path'
-import { shellQuote } from '../base/printable.ts'
+import { shellQuote } from '../base/display.ts'
 import { corruptMetadataLogMessage } from '../controller/corrupt-metadata-log.ts'
 import { currentRunner, type Runner } from '../io/platform/node/node-process.ts'
 import { GIT_IGNORE_NAME, GIT_IGNORE_TEXT } from '../io/storage/directory/git-ignore.ts'

@@ -1,6 +1,6 @@
 import { isatty } from 'node:tty'
 import { type Logger, pino } from 'pino'
-import { stackWithCauses } from '../base/error-causes.ts'
+import { stackWithCauses } from '../base/errors.ts'
 import type { Log, LogFields } from '../base/log.ts'
 import { LogSink, openStderr } from '../io/platform/node/log-sink.ts'
 import { readableLine } from './readable-log.ts'

@@ -5,7 +5,7 @@
 // While a controller starts, it asks the cluster's standbys whether one of them was recovered. If so, the start fails, unless the recovered
 // cluster lists the node as a standby, in which case it rejoins. While a node runs, it exits when it is refused.
 
-import { settledWithin } from '../base/async/settled-within.ts'
+import { settledWithin } from '../base/async/waiting.ts'
 import { SnapshotFiles } from '../controller/metadata-snapshots.ts'
 import type { StoredLog } from '../controller/raft-log-store.ts'
 import { openStoredMetadata, storedStandbysOf } from '../controller/stored-metadata.ts'

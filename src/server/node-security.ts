@@ -1,8 +1,8 @@
 // Sets up the security of a node. Its *guard* authenticates its clients, enforces their ACLs and quotas, and keeps the audit log; all its
 // listeners share it. Its secured network applies the TLS settings to its transport and to each listener.
 
+import { unskippedClock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
-import { unskippedClock } from '../base/time-skips.ts'
 import type { BrokerNode } from '../broker/broker-node.ts'
 import { CurrentSettings, type StaticSettings } from '../core/metadata/settings/current-settings.ts'
 import { describeQuorum } from '../formats/protocol/cluster-admin.ts'

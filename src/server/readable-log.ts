@@ -1,5 +1,5 @@
 // Pretty-prints JSON log lines for a terminal. Values stay JSON-quoted, so that untrusted input cannot forge a line or a field.
-import { printable, printableLine } from '../base/printable.ts'
+import { printable, printableLine } from '../base/display.ts'
 
 const LEVEL_WIDTH = 5
 

@@ -1,5 +1,5 @@
 // Finds the flags and environment variables that match no node setting, and suggests the setting that was probably meant.
-import { editDistance } from '../base/edit-distance.ts'
+import { editDistance } from '../base/parsing.ts'
 import {
   isNodeSetting,
   NODE_SETTING_NAMES,

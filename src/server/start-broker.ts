@@ -4,8 +4,7 @@
 import { resolve } from 'node:path'
 import { ASYNC_DISPOSE } from '../base/async/dispose.ts'
 import type { Clock } from '../base/clock.ts'
-import type { Log } from '../base/log.ts'
-import { createLog, toLog } from '../base/logger-adapter.ts'
+import { createLog, type Log, toLog } from '../base/log.ts'
 import { VERSION } from '../base/version.ts'
 import { Client } from '../client/client.ts'
 import {

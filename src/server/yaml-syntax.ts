@@ -1,6 +1,6 @@
 // Decoding and syntax errors, for every YAML file that people write. It imports only types, so that the parser can load lazily.
 import type { Document, ErrorCode, LineCounter } from 'yaml'
-import { decodeText } from '../base/text-encoding.ts'
+import { decodeText } from '../base/unicode.ts'
 
 const NO_BREAK_SPACE = '\u00a0'
 const DOCUMENT_MARKER = /^(---|\.\.\.)([ \t]+#|[ \t]*$)/

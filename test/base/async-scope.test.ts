@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { AsyncScope } from '../../src/base/async/async-scope.ts'
-import { deferred } from '../../src/base/async/deferred.ts'
+import { deferred } from '../../src/base/async/promises.ts'
 import { createNodeAsyncScope } from '../../src/io/platform/node/node-async-scope.ts'
 
 it.each([

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { brandErrorClass } from '../../src/base/error-brand.ts'
+import { brandErrorClass } from '../../src/base/errors.ts'
 import { PermanentError, ValidationError, VltavaError } from '../../src/index.ts'
 import { SimulationError } from '../../src/testing/index.ts'
 

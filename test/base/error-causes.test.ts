@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { messageWithCauses, stackWithCauses } from '../../src/base/error-causes.ts'
+import { messageWithCauses, stackWithCauses } from '../../src/base/errors.ts'
 import { VltavaError } from '../../src/model/errors.ts'
 
 const refused = Object.assign(new Error('no route'), { code: 'EHOSTUNREACH' })

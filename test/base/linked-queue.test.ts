@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { LinkedQueue, QueueNode } from '../../src/base/linked-queue.ts'
+import { LinkedQueue, QueueNode } from '../../src/base/collections.ts'
 
 describe('LinkedQueue', () => {
   it('any operations -> the order of an array without duplicates', () => {

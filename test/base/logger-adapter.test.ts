@@ -1,8 +1,7 @@
 import { runInNewContext } from 'node:vm'
 import { pino } from 'pino'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import type { Log, LogFields } from '../../src/base/log.ts'
-import { type Logger, toLog } from '../../src/base/logger-adapter.ts'
+import { type Log, type LogFields, type Logger, toLog } from '../../src/base/log.ts'
 import { RecordingLog } from '../../src/testing/process/recording-log.ts'
 
 const declined = (): Error =>

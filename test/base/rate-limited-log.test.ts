@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { RateLimitedLog } from '../../src/base/rate-limited-log.ts'
+import { RateLimitedLog } from '../../src/base/log.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
 import { RecordingLog } from '../../src/testing/process/recording-log.ts'
 

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { ThrottleBudget } from '../../src/base/throttle-budget.ts'
+import { ThrottleBudget } from '../../src/base/pacing.ts'
 
 describe('ThrottleBudget', () => {
   it('no rate -> no limit, and what was copied is no debt', () => {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { untilNextTickMs } from '../../src/base/ticks.ts'
+import { untilNextTickMs } from '../../src/base/clock.ts'
 
 it.each([
   [0, 500, 500],

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { utcText } from '../../src/base/utc-text.ts'
+import { utcText } from '../../src/base/display.ts'
 
 describe('a time as text', () => {
   it('any time up to the year 9999 -> as a Date shows it', () => {

@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
 import { AssertionError } from '../../src/base/assert.ts'
-import { deferred } from '../../src/base/async/deferred.ts'
+import { deferred } from '../../src/base/async/promises.ts'
 import type { BrokerNode } from '../../src/broker/broker-node.ts'
 import { MEMORY_BUDGETS } from '../../src/model/memory-budgets.ts'
 import type { MetricDefinition } from '../../src/server/metrics/metric-definition.ts'

@@ -1,7 +1,7 @@
 // How places, turns and logins are divided, without sockets.
 
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { type Deferred, deferred } from '../../src/base/async/deferred.ts'
+import { type Deferred, deferred } from '../../src/base/async/promises.ts'
 import { FairSet } from '../../src/base/fair-set.ts'
 import type { Client } from '../../src/client/client.ts'
 import type { Router } from '../../src/http/router.ts'

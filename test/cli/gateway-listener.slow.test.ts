@@ -1,7 +1,7 @@
 import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { expect, it } from 'vitest'
-import { deferred } from '../../src/base/async/deferred.ts'
+import { deferred } from '../../src/base/async/promises.ts'
 import { silentLog } from '../../src/base/log.ts'
 import { createNodeClock } from '../../src/io/platform/node/node-clock.ts'
 import { HttpListener } from '../../src/server/gateway/http-listener.ts'

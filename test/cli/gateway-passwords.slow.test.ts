@@ -1,7 +1,7 @@
 // HTTP Basic at the gateway, and the limits on logins that its callers share, in front of a broker that requires logins.
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { createLog } from '../../src/base/logger-adapter.ts'
+import { createLog } from '../../src/base/log.ts'
 import { type Client, createClient, text } from '../../src/client/node.ts'
 import type { Gateway } from '../../src/server/gateway/gateway.ts'
 import { type EmbeddedBroker, startBroker } from '../../src/server/start-broker.ts'

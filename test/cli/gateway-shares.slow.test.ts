@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { deferred } from '../../src/base/async/deferred.ts'
+import { deferred } from '../../src/base/async/promises.ts'
 import { hasSafeHttp2 } from '../../src/io/platform/node/http2-safety.ts'
 import type { HttpListenerOptions } from '../../src/server/gateway/http-listener.ts'
 import { startBroker } from '../../src/server/start-broker.ts'

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { createLog } from '../../src/base/logger-adapter.ts'
+import { createLog } from '../../src/base/log.ts'
 import { runCommand } from '../../src/cli/main.ts'
 import type { Client } from '../../src/client/client.ts'
 import { createClient, text } from '../../src/client/node.ts'

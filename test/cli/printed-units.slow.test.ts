@@ -1,7 +1,7 @@
 // Whatever a command prints as a duration or a rate, the flags read back to within the rounding of the text.
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { byteSize, count, duration, fixedByteSize } from '../../src/base/number-text.ts'
+import { byteSize, count, duration, fixedByteSize } from '../../src/base/display.ts'
 import { parseDurationMs, plainRate } from '../../src/base/units.ts'
 import { readQuotaValue } from '../../src/cli/security/quota.ts'
 import { parseThrottle } from '../../src/cli/terminal/move-options.ts'

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { deferred } from '../../src/base/async/deferred.ts'
+import { deferred } from '../../src/base/async/promises.ts'
 import { msgpack, PermanentError, text } from '../../src/index.ts'
 import { holdTransaction } from '../client/admin/held-transaction.ts'
 import { consoleUrl } from './chromium.ts'

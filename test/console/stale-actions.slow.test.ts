@@ -1,6 +1,6 @@
 // Actions whose subject changes between the moment when the console shows it and the moment when the user confirms.
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
-import { deferred } from '../../src/base/async/deferred.ts'
+import { deferred } from '../../src/base/async/promises.ts'
 import { type Client, PermanentError, text } from '../../src/index.ts'
 import type { TestCluster } from '../../src/testing/cluster/test-cluster.ts'
 import { holdTransaction, withLostMarkers } from '../client/admin/held-transaction.ts'

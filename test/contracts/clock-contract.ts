@@ -1,7 +1,7 @@
 // The contract of the clock port.
 import { describe, expect, it } from 'vitest'
 import { AssertionError } from '../../src/base/assert.ts'
-import { deferred } from '../../src/base/async/deferred.ts'
+import { deferred } from '../../src/base/async/promises.ts'
 import type { Clock } from '../../src/base/clock.ts'
 
 export interface ClockHarness {

@@ -1,4 +1,4 @@
-import { deferred } from '../../src/base/async/deferred.ts'
+import { deferred } from '../../src/base/async/promises.ts'
 import { createNodeClock } from '../../src/io/platform/node/node-clock.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
 import { type ClockHarness, clockContract, untilSettled } from './clock-contract.ts'

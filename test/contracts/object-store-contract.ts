@@ -1,5 +1,5 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { deferred } from '../../src/base/async/deferred.ts'
+import { deferred } from '../../src/base/async/promises.ts'
 import { equalBytes } from '../../src/base/bytes.ts'
 import { seededRandom } from '../../src/base/random.ts'
 import type { ObjectStore, StreamedBody } from '../../src/io/object-storage/store/object-store.ts'

@@ -4,7 +4,7 @@ import { Agent, createServer, type IncomingMessage, request } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { toNodeHandler } from 'srvx/node'
 import { expect, it, onTestFinished } from 'vitest'
-import { deferred } from '../../src/base/async/deferred.ts'
+import { deferred } from '../../src/base/async/promises.ts'
 import { createHandler, type HandlerOptions } from '../../src/http/index.ts'
 import { startCluster } from '../../src/testing/index.ts'
 

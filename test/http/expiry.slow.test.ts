@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../src/base/async/deferred.ts'
+import { deferred } from '../../src/base/async/promises.ts'
 import { eraseKeys } from '../../src/formats/protocol/erasure.ts'
 import { append } from '../../src/formats/protocol/keys.ts'
 import { bytes } from '../../src/index.ts'

@@ -1,7 +1,7 @@
 // Records that a plain producer writes to the topic of the streams, or to that of their timers.
 
 import { describe, expect, it } from 'vitest'
-import { createLog } from '../../src/base/logger-adapter.ts'
+import { createLog } from '../../src/base/log.ts'
 import { getKeys } from '../../src/formats/protocol/keys.ts'
 import { bytes, type ProducerRecord, text, VltavaError } from '../../src/index.ts'
 import { range, tap } from '../client/keys/scene.ts'

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { DurableStream, IdempotentProducer, stream } from '@durable-streams/client'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { deferred } from '../../src/base/async/deferred.ts'
+import { deferred } from '../../src/base/async/promises.ts'
 import type { Gateway } from '../../src/server/gateway/gateway.ts'
 import { type EmbeddedBroker, startBroker } from '../../src/server/start-broker.ts'
 import { startGateway } from '../cli/gateway-support.ts'

@@ -1,6 +1,6 @@
 // A start by time while an open transaction holds back the records around that time.
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../src/base/async/deferred.ts'
+import { deferred } from '../../src/base/async/promises.ts'
 import { text } from '../../src/client/typed/codecs/schema-codecs.ts'
 import { startCluster } from '../../src/testing/index.ts'
 import { createTopic } from '../testing/time/topics.ts'

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { setTimeout as delay } from 'node:timers/promises'
-import { deferred } from '../../../dist/base/async/deferred.js'
+import { deferred } from '../../../dist/base/async/promises.js'
 import { Latencies } from '../../../dist/cli/bench/bench-stats.js'
 import { BenchValues, scheduleSends } from '../../../dist/cli/bench/load.js'
 import { type AwaitedProducer, type Driver, PARTITIONS } from './driver.js'

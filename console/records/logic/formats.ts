@@ -1,5 +1,5 @@
 // Detects whether record bytes are JSON, MessagePack, text or binary, and formats them as text or hex.
-import { printable, printableLine } from '../../../src/base/printable.ts'
+import { printable, printableLine } from '../../../src/base/display.ts'
 import { likelyMsgpack, msgpackText } from '../../../src/client/common/msgpack-text.ts'
 import { isJson } from './exact-json.ts'
 import { PREVIEW_DECODED_MAX_BYTES, PREVIEW_MAX_BYTES, SHOWN_MAX_CHARS } from './limits.ts'

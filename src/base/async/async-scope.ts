@@ -2,7 +2,7 @@
 // read was started inside one of its own transactions, and so must not wait for that transaction to end.
 
 /** The part of Node's `AsyncLocalStorage` that a scope needs. */
-export interface ContextStorage<Store> {
+interface ContextStorage<Store> {
   run<Result>(store: Store, task: () => Result): Result
   getStore(): Store | undefined
   disable(): void

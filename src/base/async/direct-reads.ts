@@ -1,6 +1,6 @@
 // Lets a socket read into buffers that its user chooses, while the bytes still reach the parser that listens to the socket.
 
-export interface DirectReadBuffers {
+interface DirectReadBuffers {
   readonly nextReadBuffer: Uint8Array
   /** Called after a read into `nextReadBuffer`. Returns the bytes for the parser, or null if there are none yet. */
   takeBytesToForward(readBytes: number): Uint8Array | null

@@ -4,9 +4,9 @@
 // A broker starts fenced, which means that it may lead no partition. Its heartbeats ask to be unfenced once its logs are open.
 // Before a stop, they ask the controller to move its leaderships away.
 
-import type { TaskRun } from '../../base/async/task-monitor.ts'
-import { messageWithCauses } from '../../base/error-causes.ts'
-import { untilNextTickMs } from '../../base/ticks.ts'
+import type { TaskRun } from '../../base/async/task-scope.ts'
+import { untilNextTickMs } from '../../base/clock.ts'
+import { messageWithCauses } from '../../base/errors.ts'
 import type { TruncationReport } from '../../core/metadata/decisions/decide-heartbeat.ts'
 import { brokerHeartbeat, registerBroker } from '../../formats/protocol/peer/broker-lifecycle.ts'
 import { awaitsMigration } from '../../migrations/metadata-version.ts'

@@ -1,10 +1,9 @@
 // Sends a broker's requests to the active controller, which can change at any time. *Discovery* asks all known controllers which
 // one is active, and runs again when a request shows that the current one is gone. A *route* is the connection that results. It
 // is direct, or another voter relays it if the direct link is silent (controller-relay.ts).
-import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import { settledWithin } from '../../base/async/settled-within.ts'
-import { messageWithCauses } from '../../base/error-causes.ts'
+import { AdaptiveTimeout } from '../../base/async/deadlines.ts'
+import { InterruptibleSleep, settledWithin } from '../../base/async/waiting.ts'
+import { messageWithCauses } from '../../base/errors.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { Api, ResponseOf } from '../../formats/protocol/api.ts'
 import { findController } from '../../formats/protocol/peer/quorum.ts'

@@ -1,7 +1,7 @@
 // Connects a broker to the active controller through another voter while it cannot connect directly. Otherwise one broken link
 // would cost a healthy broker its session. The relay keeps probing the direct link, and switches back once that works.
 // A voter is a controller that has a vote in the Raft quorum.
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'

@@ -3,8 +3,8 @@
 //
 // Each fetch names the latest metadata that this broker has seen, in this run or an earlier one. A controller whose log lacks that metadata
 // refuses the fetch, which is called a *conflict* here.
-import type { TaskRun } from '../../base/async/task-monitor.ts'
-import { messageWithCauses } from '../../base/error-causes.ts'
+import type { TaskRun } from '../../base/async/task-scope.ts'
+import { messageWithCauses } from '../../base/errors.ts'
 import { type ClusterImage, EMPTY_IMAGE, isSoleVoter } from '../../core/metadata/cluster-image.ts'
 import { applyBatch } from '../../core/metadata/image-apply.ts'
 import { metadataBatchSchema } from '../../core/metadata/metadata-records.ts'

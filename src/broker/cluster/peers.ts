@@ -2,11 +2,11 @@
 // one attempt. The caller decides whether to retry, because some requests, such as those for transaction markers and for the
 // state of queues, carry epochs and sequence numbers that a retry must renew.
 
-import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
-import { type Deferred, deferred } from '../../base/async/deferred.ts'
+import { AdaptiveTimeout } from '../../base/async/deadlines.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
+import { type Deferred, deferred } from '../../base/async/promises.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
 import { type ClusterImage, partitionOf } from '../../core/metadata/cluster-image.ts'
 import { type AnyApi, fromWireError, type RequestOf, type ResponseOf } from '../../formats/protocol/api.ts'
 import { produce } from '../../formats/protocol/produce.ts'

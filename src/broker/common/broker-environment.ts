@@ -1,8 +1,6 @@
 // What the node gives its broker: access to the outside world (which a simulation replaces), the settings, and the broker's identity.
 import type { Clock } from '../../base/clock.ts'
-import type { BackgroundCompressors } from '../../base/codec.ts'
-import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import type { Hashing } from '../../base/hashing.ts'
+import type { BackgroundCompressors, ChecksumsAndCodecs, Hashing } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
 import type { Process } from '../../base/process.ts'
 import type { Random } from '../../base/random.ts'

@@ -4,7 +4,7 @@
 // This class keeps the records that the point, and the cut that will be the next point, still need. Deletion and compaction stop at the
 // limits given here. A log that must go beyond them is copied first, so that the point stays usable. If that is impossible, the point
 // is removed from the disk first. On a broker that is no standby, the guard limits nothing.
-import { SerialExecutor } from '../../base/async/serial-executor.ts'
+import { SerialExecutor } from '../../base/async/concurrency.ts'
 import type { Log } from '../../base/log.ts'
 import type { PointLimits } from '../../core/replication/deletion-limits.ts'
 import type { PointCopies, PointCopy, Tail } from '../../io/storage/directory/log-copies.ts'

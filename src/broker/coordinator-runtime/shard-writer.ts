@@ -5,10 +5,9 @@
 // New records collect in the pending write, which is normally appended once the previous write is committed. If the replicas are far away,
 // that would cost every request an extra round trip, so writes may then overlap: several are in flight at once.
 
-import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
-import { type Deferred, deferred } from '../../base/async/deferred.ts'
-import { WakeTimer } from '../../base/async/wake-timer.ts'
-import { ResponseTimes } from '../../base/response-times.ts'
+import { AdaptiveTimeout, WakeTimer } from '../../base/async/deadlines.ts'
+import { type Deferred, deferred } from '../../base/async/promises.ts'
+import { ResponseTimes } from '../../base/pacing.ts'
 import { type AssignedBatchHeaderFields, BatchBuilder } from '../../formats/record/batch-builder.ts'
 import { writeBaseOffsetAndEpoch } from '../../formats/record/batch-format.ts'
 import type { AppendResult } from '../../io/storage/partition-log/partition-log.ts'

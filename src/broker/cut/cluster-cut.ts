@@ -9,7 +9,7 @@
 // A backup leaves out the partitions that have had no leader for a while, and is then partial.
 
 import type { TaskScope } from '../../base/async/task-scope.ts'
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
 import { type ClusterImage, partitionOf, type TopicImage } from '../../core/metadata/cluster-image.ts'
 import { requireNoRestoreInProgress } from '../../core/metadata/object-storage/decide-backup.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'

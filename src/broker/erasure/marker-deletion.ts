@@ -1,7 +1,7 @@
 // Holds back a deletion that would take erasure markers with it, until the copies of the erased records are gone. The brokers that hold dead
 // letters and job results learn of an erasure only from its marker, so without the marker those copies would stay for good (ADR 117).
 
-import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../base/async/concurrency.ts'
 import { type ClusterImage, isBrokerUnfenced, type TopicImage } from '../../core/metadata/cluster-image.ts'
 import type { AnyApi, RequestOf } from '../../formats/protocol/api.ts'
 import { findErasures } from '../../formats/protocol/erasure.ts'

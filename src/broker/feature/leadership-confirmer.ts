@@ -2,7 +2,7 @@
 // when a request arrived, like Raft's ReadIndex (ADR 96). Either all possible successors still follow it, or a linearizable read of the
 // metadata still names it. A witness is one of those followers, or the controller. Timeouts only decide when to give up, never the result.
 
-import { deferred } from '../../base/async/deferred.ts'
+import { deferred } from '../../base/async/promises.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'
 import { coversEarlierEpochs, possibleSuccessors } from '../../core/replication/partition-leader.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'

@@ -1,6 +1,6 @@
 // Runs work that can take longer than a request may wait. The caller repeats its request until the result is ready. So it notices
 // a dead broker as quickly as with any other request, and a timeout wastes no work.
-import { settledWithin } from '../../base/async/settled-within.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { FeatureContext } from './broker-feature.ts'
 

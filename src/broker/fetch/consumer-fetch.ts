@@ -1,5 +1,5 @@
 import { totalBytes } from '../../base/bytes.ts'
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { RateLimitedLog } from '../../base/log.ts'
 import { hasTransactionalBatch } from '../../core/log/aborted-transactions.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { fetch } from '../../formats/protocol/fetch.ts'

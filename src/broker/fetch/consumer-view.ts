@@ -2,7 +2,7 @@
 // take the place of transaction markers and aborted batches. Kafka's clients drop those themselves, but some get stuck on empty batches, so
 // they get `readSkippingEmptyBatches`.
 
-import { andThen } from '../../base/async/maybe-async.ts'
+import { andThen } from '../../base/async/promises.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { AbortedBatches } from '../../core/log/aborted-transactions.ts'
 import {

@@ -5,8 +5,8 @@
 // also times two things: the pushes to a distant fetcher (`FetchWindow`), and the news of high watermarks to a follower
 // (`HighWatermarkDelay`).
 
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import { WakeTimer } from '../../base/async/wake-timer.ts'
+import { WakeTimer } from '../../base/async/deadlines.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
 import type { Clock } from '../../base/clock.ts'
 import { FetchSession, PushPacing, type SessionPartition } from '../../core/replication/fetch-session.ts'
 import { needsNewFetchOffset } from '../../formats/protocol/fetch-session-reader.ts'

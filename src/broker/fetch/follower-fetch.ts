@@ -5,7 +5,7 @@
 // response brings the next batches (`read`), up to the log end and not only to the high watermark. A distant follower grants a *window*: a
 // number of bytes that the leader may push in further responses before the next fetch.
 
-import { untilNextTickMs } from '../../base/ticks.ts'
+import { untilNextTickMs } from '../../base/clock.ts'
 import { lacksRemoteEpochs } from '../../core/log/remote-part.ts'
 import { isStandbyNode } from '../../core/metadata/cluster-image.ts'
 import { mustRefill } from '../../core/replication/deletion-limits.ts'

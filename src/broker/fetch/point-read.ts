@@ -3,7 +3,7 @@
 // The response has one verdict for each position, and has records only if all verdicts are `met`. It has none either if a truncation has
 // removed the record before the start position; `divergence` then says where the logs last agreed. A read with `limit` 0 has no records.
 
-import { settledWithin } from '../../base/async/settled-within.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
 import { totalBytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'

@@ -6,11 +6,10 @@
 // - While any memory is free, one batch of any size may be read. So each priority can exceed the limit by one batch.
 // - A follower whose earlier responses are sent never waits, which adds one batch for each follower.
 // - Consumers that hold much memory and do not read are disconnected once others need it (`UnsentResponses`).
-import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
+import { setTimerAfterIo } from '../../base/async/deadlines.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
-import { LinkedQueue, QueueNode } from '../../base/linked-queue.ts'
-import type { Log, LogFields } from '../../base/log.ts'
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { LinkedQueue, QueueNode } from '../../base/collections.ts'
+import { type Log, type LogFields, RateLimitedLog } from '../../base/log.ts'
 import type { PendingResponse, ResponseOutput } from '../../io/net/pending-response.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, OUTPUT_BUFFER_MAX_BYTES } from '../../model/limits.ts'

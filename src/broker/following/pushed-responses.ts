@@ -5,7 +5,7 @@
 //
 // A request *lists* a partition when it sends the leader a fetch offset for it. The leader's fetch session remembers the other partitions.
 
-import { WakeTimer } from '../../base/async/wake-timer.ts'
+import { WakeTimer } from '../../base/async/deadlines.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { ReceiveBuffers } from '../../base/receive-buffers.ts'
 import { needsNewFetchOffset } from '../../formats/protocol/fetch-session-reader.ts'

@@ -4,7 +4,7 @@
 // Two limits apply together: the broker's setting, and the throttle that the reassignment carries (ADR 21).
 
 import type { Timer } from '../../base/clock.ts'
-import { ThrottleBudget } from '../../base/throttle-budget.ts'
+import { ThrottleBudget } from '../../base/pacing.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'
 import { isBeingAdded } from '../../core/metadata/reassignment.ts'
 import type { NodeId, TopicPartition } from '../../model/ids.ts'

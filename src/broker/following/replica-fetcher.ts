@@ -7,10 +7,9 @@
 // responses between two fetches, which ContinuedFetches applies in order. While it lets that window stand, no fetch is in flight.
 
 import { AssertionError } from '../../base/assert.ts'
-import { CoalescedTask } from '../../base/async/coalesced-task.ts'
-import { type Deferred, deferred } from '../../base/async/deferred.ts'
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import { queueMicrotask } from '../../base/async/microtask.ts'
+import { CoalescedTask, queueMicrotask } from '../../base/async/microtask.ts'
+import { type Deferred, deferred } from '../../base/async/promises.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
 import type { Timer } from '../../base/clock.ts'
 import { type ReceiveBuffers, UNPOOLED_BUFFERS } from '../../base/receive-buffers.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'

@@ -5,8 +5,7 @@
 // A share group is a queue. A marker is the batch that commits or aborts a transaction in one partition. Offsets that are committed in a
 // transaction are *pending*, or unstable, until its marker.
 
-import type { TaskRun } from '../../base/async/task-monitor.ts'
-import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
+import { NEVER, type PeriodicTask, type TaskRun } from '../../base/async/task-scope.ts'
 import { changedKeys } from '../../base/layered-map.ts'
 import type {
   JoinRequest,

@@ -1,7 +1,7 @@
 // The group coordinator's two memory budgets: one for groups with their committed offsets, and one for their members. They only reject
 // growth: stored groups always load, members are never evicted, and overwriting an offset succeeds unless its metadata grows a lot.
 
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { RateLimitedLog } from '../../base/log.ts'
 import type { Group } from '../../core/groups/group.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { budgetBytes, type MemoryBudgetName, type MemoryUse } from '../../model/memory-budgets.ts'

@@ -4,9 +4,9 @@
 // A group changes in memory first, and the response waits until the records of that change are replicated. An offset is *unstable* while an
 // open transaction has committed it. A group's *retry topic* is the topic through which its replayed dead letters reach it.
 
-import { type Deferred, deferred } from '../../base/async/deferred.ts'
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import { WakeTimer } from '../../base/async/wake-timer.ts'
+import { WakeTimer } from '../../base/async/deadlines.ts'
+import { type Deferred, deferred } from '../../base/async/promises.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
 import type {
   JoinRequest,
   MemberGeneration,

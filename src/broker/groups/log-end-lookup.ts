@@ -2,8 +2,8 @@
 // and the leader epochs to store with those offsets. It uses a local replica, or else asks the leader. An unresponsive leader delays a
 // commit only briefly.
 
-import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
-import { settledWithin } from '../../base/async/settled-within.ts'
+import { AdaptiveTimeout } from '../../base/async/deadlines.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
 import type { CommitEpoch, EpochReport } from '../../core/groups/committed-offsets.ts'
 import type { LogEnd, LogEndsByPartition, OffsetToCommit } from '../../core/groups/group.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'

@@ -4,9 +4,9 @@
 // The coordinator stamps such an offset with the partition's current epoch. After each election, it compares the offset with the new
 // leader's log: in a background sweep, and at the latest before the offset is fetched or overwritten. If the logs have diverged, it rewinds
 // the offset, and removes the members that read the topic, so that they rejoin and fetch it again.
-import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../base/async/concurrency.ts'
+import { WakeTimer } from '../../base/async/deadlines.ts'
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
-import { WakeTimer } from '../../base/async/wake-timer.ts'
 import {
   type EpochReport,
   epochOf,

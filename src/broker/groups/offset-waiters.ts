@@ -2,9 +2,9 @@
 // the members, so that they commit as soon as they get there. This file only decides when a wait ends, from state that may not be
 // replicated yet. The response is a separate read, which waits for replication.
 
-import { deferred } from '../../base/async/deferred.ts'
+import { deferred } from '../../base/async/promises.ts'
 import type { Timer } from '../../base/clock.ts'
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
 import type { Group } from '../../core/groups/group.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import type { AwaitedOffsets, awaitOffsets } from '../../formats/protocol/groups.ts'

@@ -2,7 +2,7 @@
 // This file adds what the partitions' leaders know: the records that workers hold, why deliveries are paused or blocked, and how many
 // records have never been delivered.
 
-import { settledWithin } from '../../base/async/settled-within.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
 import type { Infer } from '../../base/schema.ts'
 import type { ShareGroupView, SharePartitionView } from '../../core/groups/group-views.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'

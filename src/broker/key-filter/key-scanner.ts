@@ -3,7 +3,7 @@
 // `nextOffset` is how far the search has come. Matches are added to it as cuts, which here means copies of batches with only the matching
 // records.
 
-import { toByteString } from '../../base/byte-string.ts'
+import { toByteString } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { AbortedBatches } from '../../core/log/aborted-transactions.ts'
 import type { ReadonlyEpochHistory } from '../../core/log/epoch-history.ts'

@@ -4,9 +4,9 @@
 //
 // It is only a cache. After a change of role or a failed read it forgets what it knew and wakes every reader, which then reads the log
 // itself and gets any error from there.
-import { CoalescedTask } from '../../base/async/coalesced-task.ts'
+import { CoalescedTask } from '../../base/async/microtask.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
-import { LinkedQueue, QueueNode } from '../../base/linked-queue.ts'
+import { LinkedQueue, QueueNode } from '../../base/collections.ts'
 import { AbortedBatches } from '../../core/log/aborted-transactions.ts'
 import { cutByKey, mergeCuts } from '../../formats/record/batch-filter.ts'
 import { baseOffsetOf, nextOffsetOf } from '../../formats/record/batch-format.ts'

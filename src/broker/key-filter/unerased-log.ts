@@ -1,9 +1,8 @@
 // A replica's log as consumers and queues see it: without the erased records that the cleaner has yet to remove (ADR 100). After each read,
 // it asks the key index for later erasure markers of the keys that were read, and drops the records that those cover. A marker is *pending*
 // until the cleaner has removed its records, and *applied* from then on. Followers and backups read the stored bytes instead.
-import { andThen } from '../../base/async/maybe-async.ts'
-import { toByteString } from '../../base/byte-string.ts'
-import { totalBytes } from '../../base/bytes.ts'
+import { andThen } from '../../base/async/promises.ts'
+import { toByteString, totalBytes } from '../../base/bytes.ts'
 import { type ErasableKeys, erasableKeys, withoutErasedRecords } from '../../core/keys/erased-records.ts'
 import { batchSizeOf, isErasureMarker, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import type { KeyIndex } from '../../io/storage/keys/key-index.ts'

@@ -2,7 +2,7 @@
 // all have the same key, or none. `handleAppend` splits the request by partition, and a `PartitionAppend` then decides and appends the
 // items of each.
 
-import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../base/async/concurrency.ts'
 import { concatBytes, equalBytes } from '../../base/bytes.ts'
 import { isJobBatch, itemIdOf } from '../../core/keys/index-batches.ts'
 import type { KeyEntry } from '../../core/keys/key-entry.ts'

@@ -3,7 +3,7 @@
 // the client repeats them: the delivered jobs of the keys are cancelled, and the markers must reach the observers and standbys, and the
 // points of the standbys.
 
-import { settledWithin } from '../../base/async/settled-within.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import { idHeaderOf } from '../../core/keys/index-batches.ts'
 import type { RecordState } from '../../core/queues/record-ranges.ts'

@@ -5,7 +5,7 @@
 // A *marker* here is an erasure marker: the tombstone that an erasure appends, and that erases all earlier records of its key. The response
 // has the offset of each requested key's latest marker, and says for each requested record whether it is erased.
 
-import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../base/async/concurrency.ts'
 import { equalBytes } from '../../base/bytes.ts'
 import { fromWireError, type RequestOf, type ResponseOf } from '../../formats/protocol/api.ts'
 import type { findErasures } from '../../formats/protocol/erasure.ts'

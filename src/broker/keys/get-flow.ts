@@ -1,6 +1,6 @@
 // Handles the `get-keys` API: waits as `read` does, then looks up the latest record of each key below the high watermark.
 
-import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../base/async/concurrency.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { getKeys } from '../../formats/protocol/keys.ts'

@@ -5,8 +5,7 @@
 // A plain id has neither `unique` nor a delay. Any other job has a random send id, which tells a retry of the same send from another send.
 // A timer's `freeBelow` is the offset below which its id was free; a later record with that id makes the timer obsolete.
 
-import { toByteString } from '../../base/byte-string.ts'
-import { equalBytes } from '../../base/bytes.ts'
+import { equalBytes, toByteString } from '../../base/bytes.ts'
 import { stuckOffsets } from '../../core/queues/queue-progress.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import type { append } from '../../formats/protocol/keys.ts'

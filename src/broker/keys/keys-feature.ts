@@ -23,7 +23,7 @@ import {
 } from '../../security/acl/native-policy.ts'
 import type { KeyAccess, Permissions } from '../../security/acl/permissions.ts'
 import type { BrokerFeature, FeatureContext } from '../feature/broker-feature.ts'
-import { LeadershipConfirmer } from '../feature/leadership-confirmer.ts'
+import type { LeadershipConfirmer } from '../feature/leadership-confirmer.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { acceptLossCommand } from '../upkeep/record-loss.ts'
 import { handleAppend } from './append-flow.ts'

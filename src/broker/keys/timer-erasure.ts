@@ -4,8 +4,8 @@
 // ends the timers below that offset. In between, this leader checks that the erasure is no duplicate. So a request that arrives late,
 // after a retry has completed the erasure, cannot end a timer that was written since.
 
-import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
-import { settledWithin } from '../../base/async/settled-within.ts'
+import { forEachConcurrently } from '../../base/async/concurrency.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import { eraseTimers } from '../../formats/protocol/peer/erasure.ts'

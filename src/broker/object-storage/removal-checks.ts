@@ -2,14 +2,14 @@
 // broker's part in that: it verifies a log that stays, or looks for last copies in a log that goes. Damage that either finds is recorded as
 // usual, which starts its repair while all replicas are still there.
 
+import { partitionOf } from '../../core/metadata/cluster-image.ts'
+import type { RequestOf } from '../../formats/protocol/api.ts'
 import {
   CONCURRENT_REMOVAL_CHECKS_MAX,
   findLastCopies,
   type KeptLog,
   verifyReplica,
-} from '../../../formats/protocol/peer/replica-checks.ts'
-import { partitionOf } from '../../core/metadata/cluster-image.ts'
-import type { RequestOf } from '../../formats/protocol/api.ts'
+} from '../../formats/protocol/peer/replica-checks.ts'
 import { storageError } from '../../io/storage/files/file-system.ts'
 import type { PartitionLog } from '../../io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -2,9 +2,8 @@
 // objects. One broker is on duty for it, the active broker with the lowest id. The metadata says when a pass is due, so another broker can
 // take over at any point.
 
-import type { TaskRun } from '../../base/async/task-monitor.ts'
-import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
-import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
+import { NEVER, type TaskLoop, type TaskRun } from '../../base/async/task-scope.ts'
+import { type Backoff, backoffDelayMs } from '../../base/pacing.ts'
 import { type ClusterImage, isChoreBroker, partitionOf } from '../../core/metadata/cluster-image.ts'
 import { partitionDirectory } from '../../core/object-storage/object-names.ts'
 import { isReadInPass, msUntilCheck, readingRounds } from '../../core/object-storage/schedules.ts'

@@ -1,7 +1,7 @@
 // The problems that a broker reports about its object store, tiered history and backups. The last two follow from the metadata, so every
 // broker reports them. A store that is unusable is not among them, because the broker's survey reports it.
 
-import { operand, shellQuote } from '../../base/printable.ts'
+import { operand, shellQuote } from '../../base/display.ts'
 import { type ClusterImage, isBrokerActive, type PartitionImage } from '../../core/metadata/cluster-image.ts'
 import { type BackupState, describeAffected } from '../../model/object-storage/backup-state.ts'
 import { describeRanges, subtract } from '../../model/object-storage/offset-ranges.ts'

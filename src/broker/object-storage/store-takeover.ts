@@ -1,14 +1,18 @@
 // Serves `vltava store take-over`. A cluster that seems to be a copy of another may not write to their common prefix in the object store.
 // With this command, an operator first sees what a takeover would mean, and then makes this cluster the owner (ADR 70).
 
-import { type StoreTakeoverReport, TAKEOVER_ROWS_MAX } from '../../../formats/protocol/object-store.ts'
-import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../base/async/concurrency.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { type ClusterImage, hasKnownBackup } from '../../core/metadata/cluster-image.ts'
 import { ownershipOf } from '../../core/metadata/object-storage/decide-store-ownership.ts'
 import { type ManifestReference, rootOf } from '../../core/object-storage/manifest.ts'
 import { logsDirectory, parseObjectName, partitionDirectory } from '../../core/object-storage/object-names.ts'
-import { planStoreTakeover, takeOverStore } from '../../formats/protocol/object-store.ts'
+import {
+  planStoreTakeover,
+  type StoreTakeoverReport,
+  TAKEOVER_ROWS_MAX,
+  takeOverStore,
+} from '../../formats/protocol/object-store.ts'
 import { BackupCatalog, isPublished } from '../../io/object-storage/backups/backup-catalog.ts'
 import { loadManifest, PartitionObjects } from '../../io/object-storage/log/partition-objects.ts'
 import { listInBatches, listObjects, type ObjectStore } from '../../io/object-storage/store/object-store.ts'

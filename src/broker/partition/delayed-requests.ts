@@ -1,8 +1,8 @@
 // Requests that wait at a partition (Kafka's purgatory): an append until it is written, an acks=all produce until its records are
 // committed, a DeleteRecords until all ISR members have applied it, and a fetch until there is data.
 
-import { CoalescedTask } from '../../base/async/coalesced-task.ts'
-import { deferred } from '../../base/async/deferred.ts'
+import { CoalescedTask } from '../../base/async/microtask.ts'
+import { deferred } from '../../base/async/promises.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { PartitionLeader } from '../../core/replication/partition-leader.ts'
 import { VltavaError } from '../../model/errors.ts'

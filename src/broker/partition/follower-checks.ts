@@ -1,10 +1,14 @@
 // How the leaders on this broker keep an eye on their followers. `FollowerLivenessTracker` knows when each follower was last heard,
 // `LagCheck` lets the leaders act on the time that has passed, and `FollowerNotifier` calls for a follower that has never fetched.
 
-import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
-import type { Clock, Timer } from '../../base/clock.ts'
-import { RUNNING_TIME_TICK_MS, RunningTime } from '../../base/running-time.ts'
-import { untilNextTickMs } from '../../base/ticks.ts'
+import { setTimerAfterIo } from '../../base/async/deadlines.ts'
+import {
+  type Clock,
+  RUNNING_TIME_TICK_MS,
+  RunningTime,
+  type Timer,
+  untilNextTickMs,
+} from '../../base/clock.ts'
 import type { FollowerHealth } from '../../core/replication/isr.ts'
 import { highWatermarkNotification } from '../../formats/protocol/peer/replication.ts'
 import {

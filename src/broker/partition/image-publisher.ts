@@ -1,6 +1,6 @@
 // Decides when clients see a metadata image. A client that learns of a leader too early is rejected and backs off, so an image
 // waits briefly for the role changes and new logs that it causes. It never waits for a slow disk or a large topic.
-import { settledWithin } from '../../base/async/settled-within.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../core/metadata/cluster-image.ts'
 import type { MetadataOffset } from '../../model/ids.ts'

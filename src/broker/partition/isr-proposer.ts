@@ -2,7 +2,7 @@
 //
 // A proposal shrinks or expands the ISR, or is a `sync`. That keeps the ISR, and sets the partition's `synced` flag: every member has
 // fsynced all committed records.
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
 import type { IsrProposal, IsrResponse } from '../../core/replication/isr.ts'
 import { fromWireError } from '../../formats/protocol/api.ts'
 import { alterPartition } from '../../formats/protocol/peer/metadata-changes.ts'

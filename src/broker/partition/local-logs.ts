@@ -4,7 +4,7 @@
 // A log that may have the last copy of some records is not deleted but *set aside*: its directory is kept for the operator. On a standby,
 // `pointGuard` is told before a log loses records that the standby's point needs.
 
-import { messageWithCauses } from '../../base/error-causes.ts'
+import { messageWithCauses } from '../../base/errors.ts'
 import { rangeInPlace } from '../../core/log/remote-part.ts'
 import {
   type ClusterImage,

@@ -5,9 +5,8 @@
 // The *target* image is the one that the partitions converge on. Clients see an image only when it is *published*, which
 // ImagePublisher does once the partitions have their roles, or after a short wait.
 
-import { settledWithin } from '../../base/async/settled-within.ts'
-import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
-import { WakeTimer } from '../../base/async/wake-timer.ts'
+import { WakeTimer } from '../../base/async/deadlines.ts'
+import { settledWithin, ThresholdWaiters } from '../../base/async/waiting.ts'
 import {
   type ClusterImage,
   EMPTY_IMAGE,

@@ -1,7 +1,7 @@
 // Runs the tasks that bring a broker's partitions to the state in the metadata. The tasks of one partition never overlap, and
 // each is chosen when it starts, so creation, deletion and leader changes cannot race. A role change starts at once. Disk I/O is
 // queued, because thousands of concurrent fsyncs would delay those of producers.
-import { type Deferred, deferred } from '../../base/async/deferred.ts'
+import { type Deferred, deferred } from '../../base/async/promises.ts'
 import { type PartitionKey, partitionOfKey, type TopicId } from '../../model/ids.ts'
 
 /**

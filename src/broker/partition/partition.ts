@@ -6,7 +6,7 @@
 // there counts as *cut off* and refuses clients, unless every replica that could be elected confirms that it knows no other leader
 // (core/replication/leader-lease.ts).
 
-import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
+import { ThresholdWaiters } from '../../base/async/waiting.ts'
 import type { PartitionImage } from '../../core/metadata/cluster-image.ts'
 import { compactableBelow } from '../../core/replication/deletion-limits.ts'
 import { UNKNOWN } from '../../core/replication/isr.ts'

@@ -3,9 +3,8 @@
 // A partition without a remote log has no RemoteReplica.
 
 import { AssertionError } from '../../base/assert.ts'
-import type { TaskRun } from '../../base/async/task-monitor.ts'
-import type { TaskScope } from '../../base/async/task-scope.ts'
-import type { Backoff } from '../../base/backoff.ts'
+import type { TaskRun, TaskScope } from '../../base/async/task-scope.ts'
+import type { Backoff } from '../../base/pacing.ts'
 import { lacksRemoteEpochs, leaderPreparation, rangeInPlace } from '../../core/log/remote-part.ts'
 import { localDeletableBelow, trimmableBelow } from '../../core/replication/deletion-limits.ts'
 import type { PartitionFollower } from '../../core/replication/partition-follower.ts'

@@ -3,7 +3,7 @@
 //
 // Consumers read from a `ReadableReplica`, which is the partition's `LeaderRole` or a `ReadableFollower`.
 import { assert } from '../../base/assert.ts'
-import { andThen } from '../../base/async/maybe-async.ts'
+import { andThen } from '../../base/async/promises.ts'
 import {
   type AbortedTransaction,
   abortedInBatches,

@@ -2,9 +2,9 @@
 // the state "archiving", write their letters, store them as finished. So a failover can repeat a letter, but not lose one. Unlike Kafka,
 // the writer never gives up.
 
-import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
+import { AdaptiveTimeout } from '../../base/async/deadlines.ts'
 import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
-import type { Backoff } from '../../base/backoff.ts'
+import type { Backoff } from '../../base/pacing.ts'
 import { partitionOf, type TopicImage } from '../../core/metadata/cluster-image.ts'
 import { topicConfigOf } from '../../core/metadata/settings/topic-configs.ts'
 import { queueDeadLettersRefusal } from '../../core/metadata/settings/topic-rules.ts'

@@ -10,7 +10,7 @@
 //
 // A fetch is *parked* while it waits for records. To *acquire* a record is to lock it for one member. A *permit* is the coordinator's
 // permission to deliver one job.
-import { WakeTimer } from '../../base/async/wake-timer.ts'
+import { WakeTimer } from '../../base/async/deadlines.ts'
 import type { Clock } from '../../base/clock.ts'
 
 /** A notified member may have become busy, or gone. If it has not acquired a record after this long, the next member is notified. */

@@ -6,8 +6,7 @@
 //
 // A *pass* checks all queues of one partition that this broker leads. A *letter* is a dead letter, or a copy of one that is replayed.
 
-import type { TaskRun } from '../../base/async/task-monitor.ts'
-import type { TaskLoop } from '../../base/async/task-scope.ts'
+import type { TaskLoop, TaskRun } from '../../base/async/task-scope.ts'
 import { offsetsWithErrors } from '../../core/queues/job-history.ts'
 import type { OffsetRange } from '../../core/queues/record-ranges.ts'
 import { VltavaError } from '../../model/errors.ts'

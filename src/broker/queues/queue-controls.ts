@@ -7,7 +7,7 @@
 // A slot is a member's capacity to start one more job. Spare permits are those beyond the free slots. With them, the next job can start
 // without waiting for a write.
 
-import { WakeTimer } from '../../base/async/wake-timer.ts'
+import { WakeTimer } from '../../base/async/deadlines.ts'
 import type { ConfigMap } from '../../core/metadata/settings/topic-configs.ts'
 import { HeldPermits, type PermitDemand } from '../../core/queues/held-permits.ts'
 import type { SharePartition } from '../../core/queues/share-partition.ts'

@@ -1,6 +1,6 @@
 // Asks every group coordinator which queues a topic has, or how far they have finished some logs. Any of them may have a queue
 // of any topic, so the poll fails unless all respond.
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import { type QueueProgress, slowerQueue } from '../../core/queues/queue-progress.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'

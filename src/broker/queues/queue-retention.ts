@@ -2,7 +2,7 @@
 // group coordinators for the topic's slowest queue. If it has to keep expired records, it remembers that as a hold, for the health check.
 // Nothing is stored: a new leader polls again.
 
-import { operand, shellQuote } from '../../base/printable.ts'
+import { operand, shellQuote } from '../../base/display.ts'
 import { type QueueProgress, slowerQueue } from '../../core/queues/queue-progress.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'

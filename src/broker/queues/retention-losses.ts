@@ -1,6 +1,6 @@
 // Remembers for a while which queues have lost records to retention. The loss leaves no trace in their state.
 import type { Clock } from '../../base/clock.ts'
-import { operand, shellQuote } from '../../base/printable.ts'
+import { operand, shellQuote } from '../../base/display.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 
 /** Outlasts the delay of the alert rule, and several retention checks. */

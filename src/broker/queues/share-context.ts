@@ -1,7 +1,7 @@
 // What the share partitions of a broker have in common, and what they report. A *host* is the object that serves one share partition at
 // its leader. A *session* is the state of one member of a queue at this broker.
 
-import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import type { RateLimitedLog } from '../../base/log.ts'
 import type { RecordCounts } from '../../core/queues/share-partition.ts'
 import type { CancelledJobs } from '../../formats/protocol/queues.ts'
 import type { VltavaError } from '../../model/errors.ts'

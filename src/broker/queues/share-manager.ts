@@ -2,8 +2,8 @@
 // one share partition: it loads the state from the group's coordinator, hands out records, and stores the changes there. A *session*
 // (`MemberSession`) is one member at this broker. Hosts and sessions are created on first use.
 
-import { settledWithin } from '../../base/async/settled-within.ts'
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
+import { RateLimitedLog } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import { partitionKey, type TopicPartition } from '../../model/ids.ts'

@@ -9,11 +9,10 @@
 // A member is a worker of the queue, and it has a session with each leader that it fetches from. It acquires a record by getting a lock on
 // it, which lasts until it acknowledges the record or the lock expires.
 
-import { CoalescedTask } from '../../base/async/coalesced-task.ts'
+import { WakeTimer } from '../../base/async/deadlines.ts'
+import { CoalescedTask } from '../../base/async/microtask.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
-import { WakeTimer } from '../../base/async/wake-timer.ts'
-import type { Clock } from '../../base/clock.ts'
-import { type Activity, type RateWait, timeSkipsOf } from '../../base/time-skips.ts'
+import { type Activity, type Clock, type RateWait, timeSkipsOf } from '../../base/clock.ts'
 import type { ShareAcknowledgement } from '../../core/queues/deliveries.ts'
 import type { OffsetRange } from '../../core/queues/record-ranges.ts'
 import { ResponseBatches, type ResponseBatchesOptions } from '../../core/queues/response-batches.ts'

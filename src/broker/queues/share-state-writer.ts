@@ -5,14 +5,13 @@
 // there. Therefore a confirmed write is also a lease: records go out only shortly after one, and a new leader confirms no acknowledgement
 // until the last lease of its predecessor has run out.
 
-import { CoalescedTask } from '../../base/async/coalesced-task.ts'
-import { type Deferred, deferred } from '../../base/async/deferred.ts'
+import { CoalescedTask } from '../../base/async/microtask.ts'
+import { type Deferred, deferred } from '../../base/async/promises.ts'
 import { NEVER } from '../../base/async/task-scope.ts'
-import type { Backoff } from '../../base/backoff.ts'
 import { patchedLength } from '../../base/byte-patch.ts'
+import type { Backoff } from '../../base/pacing.ts'
 import type { SharePartition } from '../../core/queues/share-partition.ts'
-import type { SnapshotContext } from '../../core/queues/snapshot.ts'
-import { SnapshotPatcher } from '../../core/queues/snapshot.ts'
+import { type SnapshotContext, SnapshotPatcher } from '../../core/queues/snapshot.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PermitReport } from '../../model/queues/permits.ts'
 import type { ShareStateChange } from '../../model/queues/share-state.ts'

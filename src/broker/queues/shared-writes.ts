@@ -3,10 +3,8 @@
 //
 // So a write that is not urgent is delayed until another begins, at most for `WRITE_DELAY_MAX_MS`. A write is also a lease, without which a
 // partition may not deliver records, so idle partitions of a busy queue join in to renew theirs.
-import { WakeTimer } from '../../base/async/wake-timer.ts'
-import type { Clock } from '../../base/clock.ts'
-import { untilNextTickMs } from '../../base/ticks.ts'
-import { timeSkipsOf } from '../../base/time-skips.ts'
+import { WakeTimer } from '../../base/async/deadlines.ts'
+import { type Clock, timeSkipsOf, untilNextTickMs } from '../../base/clock.ts'
 
 /** How long a confirmed write allows a partition to deliver records, counted from the start of the write. */
 export const LEASE_MS = 1_000

@@ -2,8 +2,8 @@
 // turns, and `BatchRecompressor` converts batches to the codec of their topic.
 import { concatBytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
-import type { BackgroundCompress } from '../../base/codec.ts'
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import type { BackgroundCompress } from '../../base/cpu.ts'
+import { RateLimitedLog } from '../../base/log.ts'
 import { hasBatchNotIn, recordBytes, withRecords } from '../../formats/record/batch-compression.ts'
 import { type CompressionType, compressionOf } from '../../formats/record/batch-format.ts'
 import { VltavaError } from '../../model/errors.ts'

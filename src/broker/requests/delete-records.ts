@@ -1,7 +1,7 @@
 // Serves DeleteRecords at a partition's leader. It checks that the records are committed and in no open transaction, and for a tiered
 // partition commits the new log start offset to the metadata. It then deletes the records from its own log, and waits for the followers in
 // the ISR to do the same. A marker is the batch that ends a transaction in a partition.
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { deleteRecords } from '../../formats/protocol/log-admin.ts'

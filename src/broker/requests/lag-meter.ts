@@ -1,9 +1,9 @@
 // Measures consumer lag, in records and in time. The lag in offsets needs no I/O. Two further steps read the log, within a time budget:
 // they subtract the hidden offsets (transaction markers, aborted and erased records), and find the age of the oldest unread record. With
 // `relay`, partitions that this broker does not lead are measured by their leaders.
-import { settledWithin } from '../../base/async/settled-within.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
+import { groupBy } from '../../base/collections.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import { groupBy } from '../../base/group-by.ts'
 import { startOfLaterEpochs } from '../../core/log/epoch-history.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'

@@ -13,7 +13,7 @@
 //    reports the fsync.
 // 5. fetch/follower-fetch.ts passes that report to partition/leader-role.ts. Its core moves the high watermark, and its `apply` settles the
 //    `AppendedPartition`. The response is sent when every partition has a result.
-import { deferred } from '../../base/async/deferred.ts'
+import { deferred } from '../../base/async/promises.ts'
 import { concatBytes, equalNullableBytes } from '../../base/bytes.ts'
 import type { Timer } from '../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'

@@ -4,8 +4,7 @@
 // `PointGuard` stores the point, and keeps the records that it needs on the disk. An obstacle is the reason why the point does not advance,
 // which operators see in the standby's status.
 
-import type { TaskRun } from '../../base/async/task-monitor.ts'
-import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
+import { NEVER, type TaskLoop, type TaskRun } from '../../base/async/task-scope.ts'
 import {
   isBrokerActive,
   isStandbyNode,

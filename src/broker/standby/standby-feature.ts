@@ -4,8 +4,8 @@
 //
 // This file also serves `describe-standbys`. A standby's report gives the age of its point, and the obstacle that keeps it from advancing.
 
-import { settledWithin } from '../../base/async/settled-within.ts'
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
 import { type ClusterImage, isStandbyNode } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { describeStandbys } from '../../formats/protocol/cluster-admin.ts'

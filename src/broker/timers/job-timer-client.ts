@@ -1,8 +1,7 @@
 // A delayed job with an id waits as a timer, whose id is derived from the job's key and id. A broker uses this file to look up, add or
 // cancel such timers at the leaders of the timer topic.
-import { toByteString } from '../../base/byte-string.ts'
-import { concatBytes } from '../../base/bytes.ts'
-import { groupBy } from '../../base/group-by.ts'
+import { concatBytes, toByteString } from '../../base/bytes.ts'
+import { groupBy } from '../../base/collections.ts'
 import { fromWireError, type RequestOf, type ResponseOf } from '../../formats/protocol/api.ts'
 import { updateJobTimers } from '../../formats/protocol/peer/keys.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'

@@ -6,7 +6,7 @@
 // deposed leader never gets that far.
 
 import type { TaskScope } from '../../base/async/task-scope.ts'
-import type { Backoff } from '../../base/backoff.ts'
+import type { Backoff } from '../../base/pacing.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { endTransaction, initTransactions, SLOW_END_MS } from '../../formats/protocol/transactions.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -1,7 +1,7 @@
 // Ends pending timers of one partition of the timer topic on request: a single timer by its id, or all timers of a key that is erased.
 
-import { toByteString } from '../../base/byte-string.ts'
-import { groupBy } from '../../base/group-by.ts'
+import { toByteString } from '../../base/bytes.ts'
+import { groupBy } from '../../base/collections.ts'
 import { cancelled, publishesJob, refusalBy, sendIdOf } from '../../core/timers/publication.ts'
 import { buildTombstones, packTimers } from '../../core/timers/stored-timer.ts'
 import { CANCELLED, type IndexedTimer, KeySearch } from '../../core/timers/timer-table.ts'

@@ -7,8 +7,8 @@
 // The clock is in doubt without a recent reading, and while `clockCheck`, which retention uses too, distrusts the wall clock. `timeSkipsOf`
 // returns something only in a test cluster, which can skip time.
 
-import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
-import { timeSkipsOf } from '../../base/time-skips.ts'
+import { timeSkipsOf } from '../../base/clock.ts'
+import { type Backoff, backoffDelayMs } from '../../base/pacing.ts'
 import {
   quorumTimeBounds,
   type TimeBounds,

@@ -6,12 +6,11 @@
 // aside, and tried again later. After a failed write the target is suspect, and gets rounds of its own, so that it cannot hold up the
 // others.
 
-import type { TaskRun } from '../../base/async/task-monitor.ts'
-import { NEVER } from '../../base/async/task-scope.ts'
-import { WakeTimer } from '../../base/async/wake-timer.ts'
-import { groupBy } from '../../base/group-by.ts'
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import type { Activity } from '../../base/time-skips.ts'
+import { WakeTimer } from '../../base/async/deadlines.ts'
+import { NEVER, type TaskRun } from '../../base/async/task-scope.ts'
+import type { Activity } from '../../base/clock.ts'
+import { groupBy } from '../../base/collections.ts'
+import { RateLimitedLog } from '../../base/log.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import {
   type Destination,

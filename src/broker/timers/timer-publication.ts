@@ -1,7 +1,7 @@
 // Writes due timers to their target topics, and ends them in the timer topic. Ordinary timers are published in a transaction. Jobs with an
 // id need none, because the id makes their append idempotent.
 
-import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
+import { AdaptiveTimeout } from '../../base/async/deadlines.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import {
   buildSuccessors,

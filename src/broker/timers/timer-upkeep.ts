@@ -3,7 +3,7 @@
 // record that keeps the clock trusted.
 
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { RateLimitedLog } from '../../base/log.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { DueTimer } from '../../core/timers/publication.ts'
 import { isOfDeletedUser, withUserStamp } from '../../core/timers/schedules.ts'

@@ -7,9 +7,9 @@
 // A record that creates or replaces a schedule is an upsert. A batch with upserts is converted twice: once to find and check them, and
 // again once the times of their first runs are computed.
 
-import { settledWithin } from '../../base/async/settled-within.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
+import { RateLimitedLog } from '../../base/log.ts'
 import { userStampOf } from '../../core/timers/schedules.ts'
 import type { UserStamp } from '../../core/timers/stored-timer.ts'
 import type { TimerIndex } from '../../core/timers/timer-index.ts'

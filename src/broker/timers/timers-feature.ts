@@ -12,7 +12,7 @@ import {
   throwIfDenied,
 } from '../../security/acl/native-policy.ts'
 import type { BrokerFeature } from '../feature/broker-feature.ts'
-import { TimerCoordinator } from './timer-coordinator.ts'
+import type { TimerCoordinator } from './timer-coordinator.ts'
 
 export function timersFeature(timers: TimerCoordinator): BrokerFeature {
   return {

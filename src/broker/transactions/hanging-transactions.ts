@@ -7,8 +7,8 @@
 // A partition knows only the producer id of a transaction, so every coordinator is asked for its transactional id. The *state partitions*
 // are those of the coordinators' internal topic, and the leader of each is a coordinator.
 
-import { settledWithin } from '../../base/async/settled-within.ts'
-import { groupBy } from '../../base/group-by.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
+import { groupBy } from '../../base/collections.ts'
 import type { ClusterImage, PartitionImage } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { identifyTransactions, type listHangingTransactions } from '../../formats/protocol/transactions.ts'

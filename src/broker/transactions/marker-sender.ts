@@ -1,12 +1,12 @@
 // Carries out the commits and aborts that the transaction coordinator has stored. It sends a *marker*, the control batch that ends a
 // transaction in one partition, to the current leader of each of the transaction's partitions, and retries until the marker is committed.
 
-import { ADAPTIVE_TIMEOUT_MAX_MS, AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
-import { type Deferred, deferred } from '../../base/async/deferred.ts'
+import { ADAPTIVE_TIMEOUT_MAX_MS, AdaptiveTimeout } from '../../base/async/deadlines.ts'
+import { type Deferred, deferred } from '../../base/async/promises.ts'
 import type { Task, TaskScope } from '../../base/async/task-scope.ts'
-import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { RateLimitedLog } from '../../base/log.ts'
+import { type Backoff, backoffDelayMs } from '../../base/pacing.ts'
 import { partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { TransactionMetadata, TransactionPartition } from '../../core/transactions/transactional-id.ts'
 import { fromWireError, type WireError } from '../../formats/protocol/api.ts'

@@ -4,7 +4,7 @@
 // producer's next transaction (TX-05). That transaction begins only after another copy of the marker was committed. The committed copy came
 // from a newer coordinator, went to a newer leader, or was in a later request. This file checks all three, and so refuses the duplicate.
 
-import { settledWithin } from '../../base/async/settled-within.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
 import { type RequestOf, type ResponseOf, type WireError, wireError } from '../../formats/protocol/api.ts'
 import type { writeMarkers } from '../../formats/protocol/peer/transactions.ts'
 import type { LeaderAppendResult } from '../../io/storage/partition-log/partition-log.ts'

@@ -3,9 +3,8 @@
 // transactions-feature.ts and kafka/transactions translate.
 // A transaction ends when its *decision*, commit or abort, is stored. Each of its partitions then gets a *marker*, Kafka's control batch.
 
-import type { TaskRun } from '../../base/async/task-monitor.ts'
-import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
-import { skippedMs } from '../../base/time-skips.ts'
+import { NEVER, type PeriodicTask, type TaskRun } from '../../base/async/task-scope.ts'
+import { skippedMs } from '../../base/clock.ts'
 import {
   type AddPartitionsRequest,
   abortByCoordinator,

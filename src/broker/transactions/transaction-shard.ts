@@ -5,9 +5,9 @@
 // A transaction is *prepared* once its commit or abort is decided. Its markers, the batches that end it in each of its partitions, are sent
 // after that decision is replicated.
 
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import { WakeTimer } from '../../base/async/wake-timer.ts'
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { WakeTimer } from '../../base/async/deadlines.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
+import { RateLimitedLog } from '../../base/log.ts'
 import {
   decodeTransactionRecord,
   encodeTransactionRecord,

@@ -2,8 +2,8 @@
 // in the year 2100 must not delete everything. So `WallClockValidator` compares the wall clock with those of the controllers (the voters),
 // with the monotonic clock and with the newest records. This file gathers those inputs, and logs each change of the trust.
 import { AssertionError } from '../../base/assert.ts'
-import { timeSkipsOf } from '../../base/time-skips.ts'
-import { utcText } from '../../base/utc-text.ts'
+import { timeSkipsOf } from '../../base/clock.ts'
+import { utcText } from '../../base/display.ts'
 import { type RetentionClockReading, wallTimeAt } from '../../core/log/retention.ts'
 import {
   type ClockDistrustReason,

@@ -8,8 +8,8 @@
 // A replay is the copy by which a dead letter is delivered again. A letter's source is the partition of the original record. To probe a log
 // is to sample it for letters.
 
+import { agingTimeMs } from '../../base/clock.ts'
 import { changedKeys } from '../../base/layered-map.ts'
-import { agingTimeMs } from '../../base/time-skips.ts'
 import {
   type ClusterImage,
   EMPTY_IMAGE,

@@ -3,9 +3,8 @@
 //
 // This file scans the log, asks the sources about each letter, and remembers the erased ones until the LetterEraser has removed them. It
 // scans again when a source has a new erasure marker. All of this is in memory, and a restart checks the letters again.
-import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
-import { toByteString } from '../../base/byte-string.ts'
-import { equalBytes } from '../../base/bytes.ts'
+import { forEachConcurrently } from '../../base/async/concurrency.ts'
+import { equalBytes, toByteString } from '../../base/bytes.ts'
 import { type ClusterImage, partitionOf, type TopicImage } from '../../core/metadata/cluster-image.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import {

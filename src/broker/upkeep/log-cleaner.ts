@@ -5,8 +5,7 @@
 // Before it looks for a compaction, the loop removes the bytes of erased keys: first their dead letters (`letters`), and then their own
 // records (`eraser`).
 
-import type { TaskRun } from '../../base/async/task-monitor.ts'
-import type { TaskLoop, TaskScope } from '../../base/async/task-scope.ts'
+import type { TaskLoop, TaskRun, TaskScope } from '../../base/async/task-scope.ts'
 import { valuesWhere } from '../../base/layered-map.ts'
 import { type RetentionClockReading, wallTimeAt } from '../../core/log/retention.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'

@@ -4,7 +4,7 @@
 //
 // Aging time is monotonic time plus the time that a test has skipped.
 import { AssertionError } from '../../base/assert.ts'
-import { agingTimeMs } from '../../base/time-skips.ts'
+import { agingTimeMs } from '../../base/clock.ts'
 import { sliceOf } from '../../core/keys/key-entry.ts'
 import { AbortedBatches, type AbortedTransaction } from '../../core/log/aborted-transactions.ts'
 import { KeyMap } from '../../core/log/key-map.ts'

@@ -1,7 +1,7 @@
 // Runs a broker's background tasks on its logs: scrubbing for corruption, repair, retention, compaction and checkpoints.
 
 import { AssertionError } from '../../base/assert.ts'
-import type { TaskRun } from '../../base/async/task-monitor.ts'
+import type { TaskRun } from '../../base/async/task-scope.ts'
 import { LogScrub } from '../../io/storage/partition-log/log-scrub.ts'
 import type { TopicId } from '../../model/ids.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'

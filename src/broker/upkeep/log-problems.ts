@@ -1,7 +1,8 @@
 // Describes the problems of this broker's logs as findings for the health check, each with a message and advice for the operator. It does
 // no I/O: the startup, a read or the scrubber, which verifies every log periodically, has already found them.
-import { messageWithCauses } from '../../base/error-causes.ts'
-import { operand, shellQuote } from '../../base/printable.ts'
+
+import { operand, shellQuote } from '../../base/display.ts'
+import { messageWithCauses } from '../../base/errors.ts'
 import {
   hostsOf,
   isBrokerActive,

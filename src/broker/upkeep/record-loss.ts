@@ -1,7 +1,7 @@
 // Lets an operator give up corrupt records that no repair can bring back. The operator first lists the corrupt ranges, and then accepts
 // their loss. The leader checks that no other replica has the records, and removes the ranges from its log. Followers with the same damage
 // then repair it from the leader. "Erase" means that removal here, and not the erasure of a key.
-import { operand } from '../../base/printable.ts'
+import { operand } from '../../base/display.ts'
 import { hostsOf, isStandbyNode, partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import { acceptRecordLoss, describeCorruptRanges, LOST_RANGES_MAX } from '../../formats/protocol/log-admin.ts'

@@ -2,10 +2,9 @@
 // and leader epoch and a valid checksum is identical to the lost one, so any replica can supply it, even one outside the ISR. So can the
 // object store.
 import { AssertionError } from '../../base/assert.ts'
-import type { TaskRun } from '../../base/async/task-monitor.ts'
-import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
-import type { Backoff } from '../../base/backoff.ts'
+import { NEVER, type TaskLoop, type TaskRun } from '../../base/async/task-scope.ts'
 import { totalBytes } from '../../base/bytes.ts'
+import type { Backoff } from '../../base/pacing.ts'
 import { hostsOf, isBrokerActive, partitionOf } from '../../core/metadata/cluster-image.ts'
 import { fromWireError, type RequestOf, type ResponseOf } from '../../formats/protocol/api.ts'
 import { replicaRead } from '../../formats/protocol/peer/replication.ts'

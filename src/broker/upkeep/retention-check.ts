@@ -1,8 +1,7 @@
 // Periodically rolls old active segments, and deletes records beyond retention.ms or retention.bytes from the logs that this
 // broker leads. Followers trim their logs to the leader's log start offset. So only the leader's clock decides, and a replica
 // without a leader deletes nothing.
-import type { TaskRun } from '../../base/async/task-monitor.ts'
-import type { PeriodicTask } from '../../base/async/task-scope.ts'
+import type { PeriodicTask, TaskRun } from '../../base/async/task-scope.ts'
 import type { Clock } from '../../base/clock.ts'
 import {
   agesFromMs,

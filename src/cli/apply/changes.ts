@@ -2,7 +2,7 @@
 // the cluster has and the file lacks. `vltava apply --json` prints the types `Change` and `Extra` as they are defined here.
 
 import { unreachable } from '../../base/assert.ts'
-import { printableLine } from '../../base/printable.ts'
+import { printableLine } from '../../base/display.ts'
 import { topicSettingOf } from '../../core/metadata/settings/topic-configs.ts'
 import { ACL_WILDCARD, type Acl } from '../../model/acls.ts'
 import { QUOTA_ENTITY_FIELDS, type QuotaEntity } from '../../model/quotas.ts'

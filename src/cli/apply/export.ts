@@ -4,7 +4,7 @@ import { chmod, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Command } from 'commander'
 import { Document, isScalar, visit } from 'yaml'
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
 import { starredPrefix, toPrincipal } from '../../client/common/acl-shorthands.ts'
 import {
   builtInReplicationFactor,

@@ -4,7 +4,7 @@
 // before anything changes.
 //
 // To prune is to delete what the file does not list, which happens only on request. Otherwise the plan lists it as an extra.
-import { operand } from '../../base/printable.ts'
+import { operand } from '../../base/display.ts'
 import { recordLossWarnings, withOldDefault } from '../../client/admin/retention/config-changes.ts'
 import {
   builtInReplicationFactor,

@@ -1,7 +1,7 @@
 // Makes the changes that `vltava apply` has planned. Each request is atomic and harmless to repeat, so a run may be interrupted, or overlap
 // with another run.
 import { unreachable } from '../../base/assert.ts'
-import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../base/async/concurrency.ts'
 import type { Admin, CreatePartitionsOptions } from '../../client/admin/admin.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { KAFKA_ACLS_AT_ONCE_MAX } from '../../model/limits.ts'

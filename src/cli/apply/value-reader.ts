@@ -15,7 +15,7 @@ import {
   type YAMLMap,
   YAMLParseError,
 } from 'yaml'
-import { editDistance } from '../../base/edit-distance.ts'
+import { editDistance } from '../../base/parsing.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { APPLY_FILE_DEPTH_MAX, APPLY_FILE_VALUES_MAX } from '../../model/limits.ts'
 import { countEntries, firstSyntaxError } from '../../server/yaml-syntax.ts'

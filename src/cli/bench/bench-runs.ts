@@ -3,7 +3,7 @@
 // The load is a schedule. `dueMs` is the time at which a record should be sent, and its latency counts from then.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { operand } from '../../base/printable.ts'
+import { operand } from '../../base/display.ts'
 import type { OnSettled } from '../../client/common/records.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'
 import type { Producer } from '../../client/producer/producer.ts'

@@ -3,7 +3,7 @@
 
 import { setMaxListeners } from 'node:events'
 import type { Command } from 'commander'
-import { operand } from '../../base/printable.ts'
+import { operand } from '../../base/display.ts'
 import { plainRate } from '../../base/units.ts'
 import type { Admin } from '../../client/admin/admin.ts'
 import type { Client } from '../../client/client.ts'

@@ -1,6 +1,6 @@
 // vltava cluster health: checks any cluster over the network.
 import type { Command } from 'commander'
-import { printableLine, shellQuote, withOptions } from '../../base/printable.ts'
+import { printableLine, shellQuote, withOptions } from '../../base/display.ts'
 import { HEALTH_TIMEOUT_RANGE_MS, HEALTH_WAIT_MAX_MS } from '../../client/admin/health/check-health.ts'
 import type {
   BrokerHealth,

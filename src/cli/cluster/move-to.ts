@@ -2,7 +2,7 @@
 // and leaders move, the votes of the controller quorum move, and the former nodes, which are standbys by then, get their first points. The
 // admin client does the work, and this file prints its progress.
 import type { Command } from 'commander'
-import { printableLine } from '../../base/printable.ts'
+import { printableLine } from '../../base/display.ts'
 import type { Client } from '../../client/client.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { MoveProgress } from '../../model/standby/move-progress.ts'

@@ -1,8 +1,7 @@
 // The output of `vltava cluster recover`, which restarts a cluster from one surviving node after most controllers are lost. The command
 // prints a plan of what is kept and lost, and after the recovery the next steps. With `--join`, it prepares another old node to join the
 // recovered cluster.
-import { byteSize, duration } from '../../base/number-text.ts'
-import { utcText } from '../../base/utc-text.ts'
+import { byteSize, duration, utcText } from '../../base/display.ts'
 import type {
   LocalLog,
   PartitionAssessment,

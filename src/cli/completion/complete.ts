@@ -5,7 +5,7 @@
 // Arguments: the shell, the command up to the cursor, and the rest of the command. Bash adds the text that it will replace, and COMP_TYPE.
 // Response: a line with a `Directive`, then a line for each candidate.
 import { Command } from 'commander'
-import { printableLine } from '../../base/printable.ts'
+import { printableLine } from '../../base/display.ts'
 import { addCommands, type CommandEntry } from '../terminal/command-entry.ts'
 import type { Terminal } from '../terminal/terminal.ts'
 import { expectedAtCursor } from './cursor-position.ts'

@@ -1,7 +1,7 @@
 // The calls of Kafka's admin client that `vltava migrate` needs: for topics and their configs, for groups and their offsets, and for ACLs,
 // users and quotas.
 
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
 import { createAclsApi, describeAclsApi } from '../../formats/kafka-wire/apis/acls.ts'
 import { findCoordinatorApi } from '../../formats/kafka-wire/apis/classic-groups.ts'
 import { describeConfigsApi, incrementalAlterConfigsApi } from '../../formats/kafka-wire/apis/configs.ts'

@@ -1,7 +1,7 @@
 // One connection of the small Kafka client in `vltava migrate`: TLS, version negotiation, and requests with a timeout.
 import { connect as connectTcp, isIP, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
-import { type Deferred, deferred } from '../../base/async/deferred.ts'
+import { type Deferred, deferred } from '../../base/async/promises.ts'
 import { apiVersionsApi } from '../../formats/kafka-wire/apis/metadata.ts'
 import type { KafkaApi } from '../../formats/kafka-wire/codec/api.ts'
 import { decodeResponse, encodeRequest } from '../../formats/kafka-wire/codec/frame.ts'

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { getProperties } from 'properties-file'
 import { escapeKey, escapeValue } from 'properties-file/escape'
-import { decodeText, detectEncoding } from '../../base/text-encoding.ts'
+import { decodeText, detectEncoding } from '../../base/unicode.ts'
 import { UsageError } from '../terminal/terminal.ts'
 
 /** Java reads these files as ISO 8859-1, but editors save UTF-8. Text in the former is hardly ever valid in the latter. */

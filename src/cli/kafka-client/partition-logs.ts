@@ -1,8 +1,7 @@
 // Lists offsets, and reads and appends records, over Kafka's protocol, for `vltava migrate`. Every request goes to the partition's leader.
 
-import { isCodecError } from '../../base/codec.ts'
-import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
+import { type ChecksumsAndCodecs, isCodecError } from '../../base/cpu.ts'
 import type { TopicPartition } from '../../client/common/records.ts'
 import { fetchApi } from '../../formats/kafka-wire/apis/fetch.ts'
 import { listOffsetsApi } from '../../formats/kafka-wire/apis/log-offsets.ts'

@@ -2,7 +2,7 @@
 // at different times, so only the latest record of each key must be the same. The comparison also translates each group's committed offset
 // into the target offset from which the group would skip nothing.
 
-import { countWhile } from '../../base/count-while.ts'
+import { countWhile } from '../../base/collections.ts'
 import { MIGRATE_DUPLICATE_WINDOW_RECORDS, MIGRATE_KEYS_PER_PASS_MAX } from '../../model/limits.ts'
 import { plural } from '../terminal/output.ts'
 import {

@@ -1,5 +1,5 @@
 // The warnings and problems that `vltava migrate` reports.
-import { printableLine } from '../../base/printable.ts'
+import { printableLine } from '../../base/display.ts'
 import { MIGRATE_NAMES_SHOWN_MAX } from '../../model/limits.ts'
 import { formatCount } from '../terminal/output.ts'
 

@@ -3,7 +3,7 @@
 //
 // The *switch* is the later step at which the clients move to the target. Until then, the target's topics have some configs
 // (`CONFIGS_DURING_COPY`) that let them take the copied records unchanged.
-import { shellQuote } from '../../base/printable.ts'
+import { shellQuote } from '../../base/display.ts'
 import {
   ACL_OPERATIONS,
   ACL_PATTERNS,

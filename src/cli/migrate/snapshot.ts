@@ -1,7 +1,7 @@
 // Reads the state of the source and the target cluster of a migration, without the records: topics, configs, log offsets and groups.
 // `vltava migrate verify` takes such a snapshot before and after it compares the records, to see whether anything changed meanwhile.
 
-import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../base/async/concurrency.ts'
 import type { TopicPartition } from '../../client/common/records.ts'
 import {
   type CommittedOffset,

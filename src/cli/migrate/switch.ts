@@ -3,9 +3,9 @@
 // groups' exact offsets on the target, and gives the topics their final configs. With --back, it prepares no way back and changes no
 // configs. Every step can be repeated, so a run that fails halfway is simply run again.
 
-import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
-import { groupBy } from '../../base/group-by.ts'
-import { shellQuote } from '../../base/printable.ts'
+import { forEachConcurrently } from '../../base/async/concurrency.ts'
+import { groupBy } from '../../base/collections.ts'
+import { shellQuote } from '../../base/display.ts'
 import { BatchBuilder } from '../../formats/record/batch-builder.ts'
 import { createNodeClientCpu } from '../../io/platform/node/node-cpu.ts'
 import { partitionName } from '../../model/ids.ts'

@@ -2,8 +2,8 @@
 // `vltava migrate switch` starts with the same verification.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
-import { groupBy } from '../../base/group-by.ts'
+import { forEachConcurrently } from '../../base/async/concurrency.ts'
+import { groupBy } from '../../base/collections.ts'
 import type { TopicPartition } from '../../client/common/records.ts'
 import { createNodeClientCpu } from '../../io/platform/node/node-cpu.ts'
 import { VltavaError } from '../../model/errors.ts'

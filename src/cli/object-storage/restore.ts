@@ -5,7 +5,7 @@
 // A restore's status is `creating`, then `downloading`, and then `copying`: its topics are usable, but it still needs the backup. It ends
 // as `complete` or `incomplete`.
 import { type Command, Option } from 'commander'
-import { printableLine } from '../../base/printable.ts'
+import { printableLine } from '../../base/display.ts'
 import {
   incompleteRestoreError,
   type RestoreAdmin,

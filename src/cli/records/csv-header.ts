@@ -1,6 +1,6 @@
 // Finds the separator and the columns of a CSV file from its first rows, and refuses a file whose first row is no header.
 import Papa from 'papaparse'
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
 import { showValue } from '../../client/common/options.ts'
 import { UsageError } from '../terminal/terminal.ts'
 import { type FieldOptions, listOfNames } from './record-fields.ts'

@@ -1,7 +1,7 @@
 // Turns each row of a CSV file into a JSON object with the names of the header. Every cell stays text, because a guess at its type would
 // change values such as 007 or 1,5.
 import { isUtf8 } from 'node:buffer'
-import { plural } from '../../base/number-text.ts'
+import { plural } from '../../base/display.ts'
 import { showValue } from '../../client/common/options.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'

@@ -4,7 +4,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { stat } from 'node:fs/promises'
-import { detectBom } from '../../base/text-encoding.ts'
+import { detectBom } from '../../base/unicode.ts'
 import { showValue } from '../../client/common/options.ts'
 import type { ProducerHeader } from '../../client/common/records.ts'
 import { UsageError } from '../terminal/terminal.ts'

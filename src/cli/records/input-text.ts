@@ -1,7 +1,7 @@
 // Makes text input plain UTF-8 with LF line ends. Windows tools and spreadsheets save text with a byte order mark (BOM), often in UTF-16,
 // and with CRLF. A carriage return would otherwise invisibly become part of each value, and the empty value of a tombstone would not be
 // empty.
-import { detectBom, type TextEncoding } from '../../base/text-encoding.ts'
+import { detectBom, type TextEncoding } from '../../base/unicode.ts'
 import { VltavaError } from '../../model/errors.ts'
 
 const UTF8_BOM_BYTES = 3

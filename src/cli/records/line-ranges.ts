@@ -1,5 +1,5 @@
 // Sets of lines or offsets, written as `7,19-21,5001-`.
-import { countWhile } from '../../base/count-while.ts'
+import { countWhile } from '../../base/collections.ts'
 
 /** Sorted, disjoint and inclusive. The last one may end at Infinity. */
 export type Ranges = readonly (readonly [first: number, last: number])[]

@@ -1,6 +1,6 @@
 // Sends the parsed input of `vltava produce`, counts the outcomes, and prints the summary. A record that is refused does not stop the
 // others. A cluster that does not take records ends the run, so that what is left can be sent later, in order.
-import { printableLine } from '../../base/printable.ts'
+import { printableLine } from '../../base/display.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../../client/common/records.ts'
 import { Producer } from '../../client/producer/producer.ts'
 import type { Delayed } from '../../client/producer/timer-record.ts'

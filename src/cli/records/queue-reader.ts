@@ -1,7 +1,7 @@
 // Implements `vltava consume --queue`. A record is accepted only after it was written to stdout. Any other record that the command
 // has acquired goes back to the queue without losing an attempt.
 import { setImmediate as afterIo, setTimeout as delay } from 'node:timers/promises'
-import { deferred } from '../../base/async/deferred.ts'
+import { deferred } from '../../base/async/promises.ts'
 import {
   describePauseReason,
   type QueueDescription,

@@ -1,5 +1,5 @@
 // The format strings of `consume -f`: those of kcat, and the everyday ones of rpk.
-import { printable } from '../../base/printable.ts'
+import { printable } from '../../base/display.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import { UsageError } from '../terminal/terminal.ts'
 import { parseDelimiter } from '../terminal/text-options.ts'

@@ -1,5 +1,5 @@
 // Implements `vltava consume` without a group.
-import { deferred } from '../../base/async/deferred.ts'
+import { deferred } from '../../base/async/promises.ts'
 import type { StartPosition } from '../../client/cluster/start-position.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'

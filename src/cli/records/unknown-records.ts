@@ -2,7 +2,7 @@
 // they could be. The next run reads those offsets, and leaves out each such record that it finds there.
 import { createHash } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
 import type { TopicDescription } from '../../client/admin/describe-topic.ts'
 import type { Client } from '../../client/client.ts'
 import type { ProducerRecord, Receipt } from '../../client/common/records.ts'

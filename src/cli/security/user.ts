@@ -1,6 +1,6 @@
 // `vltava user create | update | list | delete`: manages the users that log in with a password (SCRAM).
 import type { Command } from 'commander'
-import { shellQuote } from '../../base/printable.ts'
+import { shellQuote } from '../../base/display.ts'
 import { describeSchedule } from '../../model/timers.ts'
 import { SCRAM_MECHANISMS, type ScramMechanism } from '../../model/users.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'

@@ -1,4 +1,4 @@
-import { editDistance } from '../../base/edit-distance.ts'
+import { editDistance } from '../../base/parsing.ts'
 import { formatColumns } from '../terminal/output.ts'
 import { UsageError } from '../terminal/terminal.ts'
 import { regionLostScenario } from './region-lost.ts'

@@ -1,7 +1,7 @@
 // What the stories of `vltava demo` share: the ids of their nodes, and their records. Each record has a short label as its key, usually its
 // number, so that a log can be printed as "1-70,81".
 
-import { mayBeUnawaited } from '../../base/async/maybe-async.ts'
+import { mayBeUnawaited } from '../../base/async/promises.ts'
 import type { Receipt } from '../../client/common/records.ts'
 import type { Producer } from '../../client/producer/producer.ts'
 import type { ReadResult } from '../../client/session/one-shot-reader.ts'

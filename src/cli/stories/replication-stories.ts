@@ -1,7 +1,7 @@
 // The stories of `vltava demo` about leaders and followers that fail. Each plays on `stage`, the demo's in-process cluster, and returns
 // claims, which are checked and printed at the end.
 
-import { mayBeUnawaited } from '../../base/async/maybe-async.ts'
+import { mayBeUnawaited } from '../../base/async/promises.ts'
 import type { LeaderElected } from '../../client/admin/elections.ts'
 import type { Producer } from '../../client/producer/producer.ts'
 import { formatCount, formatSeconds } from '../terminal/output.ts'

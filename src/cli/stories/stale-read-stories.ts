@@ -1,7 +1,7 @@
 // The stories of `vltava demo` about stale reads. In each, broker 3 is an observer that stops receiving records from the leader, broker 1.
 // `stage` is the demo's in-process cluster, and the returned claims are checked and printed at the end.
 
-import { mayBeUnawaited } from '../../base/async/maybe-async.ts'
+import { mayBeUnawaited } from '../../base/async/promises.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'
 import {
   keyRangesOf,

@@ -2,8 +2,8 @@
 // command uses. It can come from --bootstrap, a saved profile, the environment, or the local cluster of the current directory, so commands
 // say on stderr which one they use where the user could be mistaken.
 import type { Command } from 'commander'
+import { printableLine } from '../../base/display.ts'
 import { type Log, silentLog } from '../../base/log.ts'
-import { printableLine } from '../../base/printable.ts'
 import type { Client } from '../../client/client.ts'
 import type { Auth } from '../../client/common/auth.ts'
 import { type ClientTls, createClient } from '../../client/node.ts'

@@ -1,6 +1,6 @@
 // The options and messages that `broker drain`, `cluster balance`, `partition reassign` and `topic alter` share.
 
-import { operand } from '../../base/printable.ts'
+import { operand } from '../../base/display.ts'
 import { plainRate } from '../../base/units.ts'
 import type { Admin } from '../../client/admin/admin.ts'
 import type { StuckPartition } from '../../client/admin/drain-plan.ts'

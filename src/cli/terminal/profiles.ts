@@ -24,7 +24,7 @@ import {
 import { devNull } from 'node:os'
 import { dirname, isAbsolute, join, resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { decodeText } from '../../base/text-encoding.ts'
+import { decodeText } from '../../base/unicode.ts'
 import { parseBootstrap } from '../../client/cluster/bootstrap.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { PROFILES_FILE_MAX_BYTES } from '../../model/limits.ts'

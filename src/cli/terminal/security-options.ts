@@ -3,7 +3,7 @@
 import { existsSync, readFileSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { type Command, Option } from 'commander'
-import { splitList } from '../../base/text-list.ts'
+import { splitList } from '../../base/parsing.ts'
 import type { Auth } from '../../client/common/auth.ts'
 import type { ClientTls } from '../../client/node.ts'
 import { SCRAM_MECHANISMS } from '../../model/users.ts'

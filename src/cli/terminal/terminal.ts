@@ -2,7 +2,7 @@
 import { closeSync, fstatSync, writeFileSync } from 'node:fs'
 import { type Readable, Writable } from 'node:stream'
 import { isatty } from 'node:tty'
-import { printable, printableLine } from '../../base/printable.ts'
+import { printable, printableLine } from '../../base/display.ts'
 
 export interface Terminal {
   readonly stdin: Readable

@@ -1,6 +1,6 @@
 // Parsers for the values of command-line options. Each throws a UsageError that names the option and says what is allowed.
 
-import { calendarTimeMs } from '../../base/calendar-time.ts'
+import { calendarTimeMs } from '../../base/parsing.ts'
 import { parseDurationMs, type QuantityUnit, readQuantity, unroundedDurationMs } from '../../base/units.ts'
 import { withPlainNumbers } from '../../client/common/config-text.ts'
 import type { ReadFrom } from '../../client/reads/replica-choice.ts'

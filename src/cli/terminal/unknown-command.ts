@@ -1,8 +1,8 @@
 // Builds the "Did you mean ...?" of an unknown command. Commander's own suggestion compares spellings only, and only among the commands of
 // one level, so it takes "tail" for a typo of "acl". This file also knows other tools' words, plurals, swapped words, and the other levels.
 import type { Command } from 'commander'
-import { editDistance } from '../../base/edit-distance.ts'
-import { printableLine } from '../../base/printable.ts'
+import { printableLine } from '../../base/display.ts'
+import { editDistance } from '../../base/parsing.ts'
 
 const SUGGESTIONS_MAX = 4
 const PREFIX_MIN_LENGTH = 3

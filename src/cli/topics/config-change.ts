@@ -1,7 +1,7 @@
 // What `vltava topic` and `vltava config` say about a change of configs: they ask before one that deletes records, and name the parts that
 // have no effect.
 
-import { printableLine } from '../../base/printable.ts'
+import { printableLine } from '../../base/display.ts'
 import type { Admin } from '../../client/admin/admin.ts'
 import type { ConfigChange } from '../../client/admin/retention/config-changes.ts'
 import { topicSettingOf } from '../../core/metadata/settings/topic-configs.ts'

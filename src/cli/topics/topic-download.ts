@@ -1,7 +1,7 @@
 // `vltava topic download`. A topic that was restored "in place" reads its old records from the object store. This command has the brokers
 // download those records to all replicas.
 import type { Command } from 'commander'
-import { operand } from '../../base/printable.ts'
+import { operand } from '../../base/display.ts'
 import type { InPlaceHistory } from '../../client/admin/object-storage/restore-admin.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import type { RunAction } from '../terminal/command-entry.ts'

@@ -3,7 +3,7 @@
 // The controller compares the logs, and returns a *plan* for each offline partition. A plan's `leader` is the replica that would be
 // elected, or null if none can be. A replica's `lostRecords` is null if its loss is unknown. `isEligible` means that it is known to have
 // every acknowledged record, and `lostAtStart` has its offsets below the start of the new leader's log.
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
 import type { Admin } from '../../client/admin/admin.ts'
 import type {
   ReplicaInElection,

@@ -1,7 +1,7 @@
 // Building blocks of the admin methods. Each method checks its options and starts a `Call`, which owns its deadline, its abort signal and
 // its retries. The other functions cover what a plain request with retries cannot: a broker that may be frozen, a question to all group
 // coordinators, a result that comes in pages, and a step whose failure must not fail the method.
-import { settledWithin } from '../../base/async/settled-within.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
 import type { Api } from '../../formats/protocol/api.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'

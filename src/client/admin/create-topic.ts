@@ -1,6 +1,6 @@
 // `admin.createTopic`. With `ifNotExists`, it compares a topic that it finds with its options, and leaves that topic as it is. The call
 // then fails if the topic deletes records that the caller asked to keep. Any other difference loses nothing, and is logged.
-import { operand } from '../../base/printable.ts'
+import { operand } from '../../base/display.ts'
 import { createTopic } from '../../formats/protocol/topics.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { INT32_MAX } from '../../model/id-schemas.ts'

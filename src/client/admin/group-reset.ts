@@ -1,5 +1,5 @@
 // The options of `groups.reset`, and the planning of a reset: which offset each partition gets. `GroupAdmin` commits the plan.
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
 import { measureLag } from '../../formats/protocol/group-admin.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { GroupOffset } from '../../model/group-lag.ts'

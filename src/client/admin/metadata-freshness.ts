@@ -5,7 +5,7 @@
 //
 // The controller commits a change before the brokers have applied it. So a call that changes something waits, and the caller's next request
 // finds the change at whichever broker it reaches.
-import { settledWithin } from '../../base/async/settled-within.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
 import { clusterMetadata } from '../../formats/protocol/cluster-metadata.ts'
 import { ERRORS } from '../../model/errors.ts'
 import type { MetadataOffset, NodeId } from '../../model/ids.ts'

@@ -1,4 +1,4 @@
-import { deferred } from '../../base/async/deferred.ts'
+import { deferred } from '../../base/async/promises.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { changeStandby, describeStandbys } from '../../formats/protocol/cluster-admin.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -1,5 +1,5 @@
 // What an entry point passes to a client or a reader, and how its bootstrap addresses decide about TLS.
-import { splitList } from '../../base/text-list.ts'
+import { splitList } from '../../base/parsing.ts'
 import { VERSION } from '../../base/version.ts'
 import { parseServerAddress } from '../../io/net/server-address.ts'
 import { type Transport, toSecureUrl } from '../../io/net/transport.ts'

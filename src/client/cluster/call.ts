@@ -6,8 +6,8 @@
 // method's error is `definite` only if every change that it sent was refused. A method can split off *parts* (`within`, `renewed`), which
 // have their own deadlines but share that knowledge.
 
-import type { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import { ProcessFreezeDetector } from '../../base/async/process-freeze-detector.ts'
+import { ProcessFreezeDetector } from '../../base/async/deadlines.ts'
+import type { InterruptibleSleep } from '../../base/async/waiting.ts'
 import type { AnyApi, Api } from '../../formats/protocol/api.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { tlsFailureCause } from '../../io/net/tls.ts'

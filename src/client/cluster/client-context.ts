@@ -1,8 +1,8 @@
 // The state that all producers, consumers and admin calls of one client share: the way to the cluster, and what the client has learned
 // about it.
 
-import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { AdaptiveTimeout } from '../../base/async/deadlines.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
 import type { Clock } from '../../base/clock.ts'
 import { metadataChanged } from '../../formats/protocol/cluster-metadata.ts'
 import { type AwaitedOffsets, groupChanged, offsetsAwaited } from '../../formats/protocol/groups.ts'

@@ -1,6 +1,6 @@
 // Authenticates a client's connections, and re-authenticates before tokens expire.
 
-import { deferred } from '../../base/async/deferred.ts'
+import { deferred } from '../../base/async/promises.ts'
 import type { Timer } from '../../base/clock.ts'
 import { randomId } from '../../base/random.ts'
 import {

@@ -3,7 +3,7 @@
 // Brokers can lag, so a response may be older than the cache. Each topic and the broker list remember their metadata offset and
 // ignore older responses. Pushed notifications cover only some partitions, so they are compared by leader epoch. A partition's
 // leader epoch never decreases.
-import { operand } from '../../base/printable.ts'
+import { operand } from '../../base/display.ts'
 import { fromWireError, type RequestOf, type ResponseOf } from '../../formats/protocol/api.ts'
 import type { clusterMetadata, metadataChanged } from '../../formats/protocol/cluster-metadata.ts'
 import { VltavaError } from '../../model/errors.ts'

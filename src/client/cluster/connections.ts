@@ -1,7 +1,7 @@
 // The client's connection pool: one connection per broker, shared by producers, consumers and admin calls.
 
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import { messageWithCauses } from '../../base/error-causes.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
+import { messageWithCauses } from '../../base/errors.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { type HelloResponse, type OpenedConnection, openConnection } from '../../io/net/open-connection.ts'
 import type { Router } from '../../io/net/router.ts'

@@ -2,7 +2,7 @@
 // A `Call` is one call of the application, with its deadline and retries. It asks a `Route`, such as this class, which broker gets each
 // attempt. `commitTimes` lengthens the timeout of an attempt (`grownMs`) while coordinators have recently been slow.
 
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { findCoordinator } from '../../formats/protocol/groups.ts'
 import { findTransactionCoordinator } from '../../formats/protocol/transactions.ts'

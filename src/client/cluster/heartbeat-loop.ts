@@ -1,8 +1,7 @@
 // Sends the heartbeats of one member of a consumer group or share group to its coordinator. It never waits for application code,
 // so a slow handler cannot get the member evicted.
 
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import { settledWithin } from '../../base/async/settled-within.ts'
+import { InterruptibleSleep, settledWithin } from '../../base/async/waiting.ts'
 import { randomId } from '../../base/random.ts'
 import type { AwaitedOffsets } from '../../formats/protocol/groups.ts'
 import type { CancelledJobs } from '../../formats/protocol/queues.ts'

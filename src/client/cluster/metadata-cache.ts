@@ -1,9 +1,9 @@
 // Keeps the client's metadata fresh: refreshes it on demand, applies the notifications that brokers push, and notifies listeners.
 // At most one request is in flight.
 
-import { ProcessFreezeDetector } from '../../base/async/process-freeze-detector.ts'
+import { ProcessFreezeDetector } from '../../base/async/deadlines.ts'
 import type { Timer } from '../../base/clock.ts'
-import { messageWithCauses } from '../../base/error-causes.ts'
+import { messageWithCauses } from '../../base/errors.ts'
 import { tlsFailureCause } from '../../io/net/tls.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, NodeId, TopicId } from '../../model/ids.ts'

@@ -1,7 +1,7 @@
 // Schedules the send loop of a producer or the fetch loop of a consumer, and opens the connections that it needs.
 
+import { WakeTimer } from '../../base/async/deadlines.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
-import { WakeTimer } from '../../base/async/wake-timer.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { ClientContext } from './client-context.ts'

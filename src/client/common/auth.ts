@@ -1,5 +1,5 @@
 // The `auth` option, and the derivation of SCRAM credentials from a password.
-import type { Hashing } from '../../base/hashing.ts'
+import type { Hashing } from '../../base/cpu.ts'
 import { type Random, randomBytes } from '../../base/random.ts'
 import { keysFromPassword, NEW_CREDENTIAL_PARAMS, SCRAM_HASHES } from '../../io/net/scram-keys.ts'
 import { VltavaError } from '../../model/errors.ts'

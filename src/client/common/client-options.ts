@@ -1,5 +1,4 @@
-import { type Log, silentLog } from '../../base/log.ts'
-import { isLogger, type Logger, toLog } from '../../base/logger-adapter.ts'
+import { isLogger, type Log, type Logger, silentLog, toLog } from '../../base/log.ts'
 import { CLIENT_ID_DEFAULT } from '../../formats/protocol/hello.ts'
 import type { TlsCredentials } from '../../io/net/tls.ts'
 import { RACK_PATTERN } from '../../model/broker-location.ts'

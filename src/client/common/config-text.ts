@@ -3,7 +3,7 @@
 //
 // The client converts units before it sends a request, so they also work with brokers that know none, and the Kafka listener stays as
 // strict as Kafka.
-import { byteSize, count, duration } from '../../base/number-text.ts'
+import { byteSize, count, duration } from '../../base/display.ts'
 import {
   DURATION_FORMS,
   plainConfigRate,

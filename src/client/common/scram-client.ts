@@ -1,5 +1,5 @@
 import { toBase64 } from '../../base/bytes.ts'
-import type { Hashing, Pbkdf2Params } from '../../base/hashing.ts'
+import type { Hashing, Pbkdf2Params } from '../../base/cpu.ts'
 import {
   authenticationFailed,
   readServerFirst,

@@ -1,6 +1,6 @@
 // The options that the calls that write records have in common, and what such a call says about an option or a record field that it does
 // not have. Such a name often belongs to another argument or another call, and the caller relies on its effect.
-import { editDistance } from '../../base/edit-distance.ts'
+import { editDistance } from '../../base/parsing.ts'
 import type { Duration } from '../../base/units.ts'
 import { type AbortOptions, resolveSignal } from './abort.ts'
 import { checkOptionName, type OptionNames } from './options.ts'

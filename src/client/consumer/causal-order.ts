@@ -2,8 +2,9 @@
 // split at the first record whose dependencies the consumer has not delivered yet, and its partition is *blocked* until it has. The
 // consumer gives up on a dependency that was lost, is part of a cycle, or makes no progress for `causalWaitMs`. It then reports
 // DEPENDENCY_NOT_MET, and delivers the record anyway.
+
+import { WakeTimer } from '../../base/async/deadlines.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
-import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'

@@ -1,4 +1,4 @@
-import type { ChangeNotifier } from '../../base/async/change-notifier.ts'
+import type { ChangeNotifier } from '../../base/async/waiting.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TokenPositions } from '../reads/token-positions.ts'

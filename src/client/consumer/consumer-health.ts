@@ -1,7 +1,7 @@
 // What a consumer's `health()` reports. Most of it is read from the state of the partitions. Two things are not in fetch responses, and are
 // looked up in the background: the lag of followers, and the ids of open transactions.
 
-import { WakeTimer } from '../../base/async/wake-timer.ts'
+import { WakeTimer } from '../../base/async/deadlines.ts'
 import type { Timer } from '../../base/clock.ts'
 import type { OpenTransactionReport } from '../../formats/protocol/fetch.ts'
 import { describeReplicas } from '../../formats/protocol/log-admin.ts'

@@ -6,8 +6,8 @@
 // 4. consumer-batch.ts validates the batches, which subscription-state.ts buffers.
 // 5. record-delivery.ts decodes them, and hands their records to the application.
 
-import { ChangeNotifier } from '../../base/async/change-notifier.ts'
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
+import { ChangeNotifier } from '../../base/async/waiting.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions.ts'

@@ -1,7 +1,7 @@
 // A consumer's fetch session (KIP-227) with one broker. The broker remembers a partition's fetch offset until it returns records or an
 // error for it, so an idle partition is listed only once. A partition's request therefore stays *pending* across several fetches. This file
 // tracks the pending requests, and works out which partitions the next fetch must add, update or remove.
-import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
+import { setTimerAfterIo } from '../../base/async/deadlines.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import { fetch } from '../../formats/protocol/fetch.ts'

@@ -2,7 +2,7 @@
 // looks up the start offset, and waits until the replica has the records of the consistency token (`after`). It then buffers the fetched
 // batches, or handles the partition's error: it retries with backoff, fails the partition, or resets its position (REP-13, REP-33).
 import { queueMicrotask } from '../../base/async/microtask.ts'
-import { messageWithCauses } from '../../base/error-causes.ts'
+import { messageWithCauses } from '../../base/errors.ts'
 import { fromWireError, type ResponseOf } from '../../formats/protocol/api.ts'
 import type { fetch } from '../../formats/protocol/fetch.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'

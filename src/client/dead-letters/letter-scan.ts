@@ -6,7 +6,7 @@
 // records a single letter that was done out of order. Marks are stored in the metadata of the committed offsets of the topic's progress
 // group. Each has its letter's leader epoch, so it does not hide another letter that gets the same offset after the log has lost records.
 
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
 import { fetchPositions } from '../../formats/protocol/groups.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'

@@ -1,5 +1,5 @@
 // The result of a replay or a skip, and the sentences in which the CLI, the console and errors report it.
-import { plural } from '../../base/number-text.ts'
+import { plural } from '../../base/display.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { DeadLetterPosition } from './dead-letter-options.ts'
 import type { MaybeHeldBack } from './letter-scan.ts'

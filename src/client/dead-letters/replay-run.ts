@@ -3,7 +3,7 @@
 //
 // The run takes the topic's lock, and scans each partition in pages from the progress to the end. The copies of a page and the progress
 // past it commit in one transaction, so no failure copies a letter twice or out of order.
-import { operand, withOptions } from '../../base/printable.ts'
+import { operand, withOptions } from '../../base/display.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import { OFFSET_METADATA_MAX_CHARACTERS, REPLAY_REPORTED_RECORDS_MAX } from '../../model/limits.ts'

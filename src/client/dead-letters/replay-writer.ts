@@ -4,9 +4,8 @@
 // The `ReplayLock` admits one replay at a time for each dead-letter topic. In addition, all replays of a topic share one transactional id.
 // Taking that id ends the open transaction of a replay that crashed, and keeps a replay that only seemed dead from committing. So no
 // earlier replay can change the progress once `open` has returned.
-import { deferred } from '../../base/async/deferred.ts'
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import { settledWithin } from '../../base/async/settled-within.ts'
+import { deferred } from '../../base/async/promises.ts'
+import { InterruptibleSleep, settledWithin } from '../../base/async/waiting.ts'
 import { randomId } from '../../base/random.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { groupHeartbeat, leaveGroup } from '../../formats/protocol/groups.ts'

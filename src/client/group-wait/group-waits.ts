@@ -2,7 +2,7 @@
 // calls for the same group and topic share one `OffsetWatch` and its requests, so any number of them leaves the connections free for other
 // calls.
 
-import { type Deferred, deferred } from '../../base/async/deferred.ts'
+import { type Deferred, deferred } from '../../base/async/promises.ts'
 import type { Timer } from '../../base/clock.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'

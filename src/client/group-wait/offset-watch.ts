@@ -1,8 +1,9 @@
 // Follows the committed offsets of one group in one topic, for all of a client's calls of `waitForGroup`. Each call is a *waiter*, with a
 // *target* offset in some partitions. One long poll at the coordinator carries the lowest target of each partition. If a new waiter needs a
 // lower target or an earlier response, the poll does not *cover* it. The watch then sends a second poll, which ends the first.
+
+import { WakeTimer } from '../../base/async/deadlines.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
-import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Clock } from '../../base/clock.ts'
 import { measureLag } from '../../formats/protocol/group-admin.ts'
 import { awaitOffsets } from '../../formats/protocol/groups.ts'

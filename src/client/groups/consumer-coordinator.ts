@@ -8,7 +8,7 @@
 // Without a group, the consumer gets all partitions of its topics. A worker is a consumer that runs a handler for each record.
 
 import { assert } from '../../base/assert.ts'
-import { settledWithin } from '../../base/async/settled-within.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
 import type { Timer } from '../../base/clock.ts'
 import { type EpochPosition, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { PartitionKey } from '../../model/ids.ts'

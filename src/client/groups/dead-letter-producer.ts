@@ -1,7 +1,7 @@
 // Makes a dead letter of a record that has failed its last attempt: turns what the handler threw into headers, and produces the copy to the
 // dead-letter topic.
 
-import { causesOf, describeCause } from '../../base/error-causes.ts'
+import { causesOf, describeCause } from '../../base/errors.ts'
 import { isError } from '../../base/type-checks.ts'
 import type { CompressionType } from '../../formats/record/batch-format.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'

@@ -2,9 +2,10 @@
 // - ConsumerCoordinator: group membership, rebalances, offset commits, startup and shutdown.
 // - Its Assignment: the owned partitions and their records, on top of the Fetcher and RecordDelivery that Consumer uses too.
 // - PollLoop or HandlerScheduler: delivery to a `for await` loop or to the handlers of `run`.
-import { ChangeNotifier } from '../../base/async/change-notifier.ts'
+
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
-import { type SkipListener, timeSkipsOf } from '../../base/time-skips.ts'
+import { ChangeNotifier } from '../../base/async/waiting.ts'
+import { type SkipListener, timeSkipsOf } from '../../base/clock.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../model/limits.ts'

@@ -5,8 +5,7 @@
 //
 // In a task, `owned` is its partition, and `pending` is its entry among that partition's unfinished offsets, which keeps commits from
 // passing it.
-import type { Timer } from '../../base/clock.ts'
-import { timeSkipsOf } from '../../base/time-skips.ts'
+import { type Timer, timeSkipsOf } from '../../base/clock.ts'
 import { murmur2 } from '../../formats/record/key-partition.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'

@@ -1,7 +1,7 @@
 // A consumer's membership in its group. Each heartbeat reports the subscribed topics and the owned partitions to the coordinator, and its
 // response has the member's assignment. This class passes that on, and tells its listener when the group has removed the member.
 
-import { messageWithCauses } from '../../base/error-causes.ts'
+import { messageWithCauses } from '../../base/errors.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { type AwaitedOffsets, groupHeartbeat, leaveGroup } from '../../formats/protocol/groups.ts'
 import type { Connection } from '../../io/net/connection.ts'

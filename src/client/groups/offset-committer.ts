@@ -5,7 +5,7 @@
 // consumer group has given it up. An error is definite if the commit certainly had no effect.
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
-import { messageWithCauses } from '../../base/error-causes.ts'
+import { messageWithCauses } from '../../base/errors.ts'
 import { fromWireError } from '../../formats/protocol/api.ts'
 import { type AwaitedOffsets, commitPositions } from '../../formats/protocol/groups.ts'
 import type { Connection } from '../../io/net/connection.ts'

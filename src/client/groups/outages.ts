@@ -5,7 +5,7 @@
 // service, such as a schema registry, reports an outage with CODEC_UNAVAILABLE. That says nothing about the record, so the worker postpones
 // it without counting an attempt. It does the same if it must check whether a replayed or retried record has been erased, and cannot reach
 // the partition from which the record came.
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { isCodecUnavailable, toVltavaError, VltavaError } from '../../model/errors.ts'

@@ -1,4 +1,4 @@
-import { brandErrorClass } from '../../base/error-brand.ts'
+import { brandErrorClass } from '../../base/errors.ts'
 import { VltavaError } from '../../model/errors.ts'
 
 /**

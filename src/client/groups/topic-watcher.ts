@@ -1,7 +1,7 @@
 // Tracks a consumer's topics in the metadata: which match its patterns, which are missing, and which partitions were created after the
 // consumer started. A named topic that does not exist is an error; a matched one just leaves the subscription.
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import { messageWithCauses } from '../../base/error-causes.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
+import { messageWithCauses } from '../../base/errors.ts'
 import { describePermissions } from '../../formats/protocol/security.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'

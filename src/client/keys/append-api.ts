@@ -2,8 +2,7 @@
 // `KeyDispatcher` queues and retries them. This class routes each *item* (the records of one append, with their id and condition) to its
 // leader, sends `append` requests, and turns the outcomes into receipts and errors. Erasures of keys take the same path.
 
-import { toByteString } from '../../base/byte-string.ts'
-import { concatBytes } from '../../base/bytes.ts'
+import { concatBytes, toByteString } from '../../base/bytes.ts'
 import { fromWireError, type RequestOf, type ResponseOf } from '../../formats/protocol/api.ts'
 import { eraseKeys } from '../../formats/protocol/erasure.ts'
 import { read } from '../../formats/protocol/fetch.ts'

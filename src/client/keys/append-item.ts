@@ -1,7 +1,7 @@
 // Turns the records of one `append` into an *item*: one encoded batch with one key, an id and at most one condition. The item is built
 // once, and every attempt sends the same bytes, so that the leader can recognize a retry by its id.
 
-import { toByteString } from '../../base/byte-string.ts'
+import { toByteString } from '../../base/bytes.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import type { append } from '../../formats/protocol/keys.ts'
 import { BatchBuilder, type RecordInput, recordSizeBytes } from '../../formats/record/batch-builder.ts'

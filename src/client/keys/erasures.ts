@@ -4,7 +4,7 @@
 // Dead letters and their replays are copies of such records in other topics. Until the brokers have removed them (ADR 117), the client must
 // not hand them out. A copy is erased if the topic that it came from (its *source*) has a later marker of its key, or if its own topic has
 // one.
-import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../base/async/concurrency.ts'
 import { fromWireError, type ResponseOf } from '../../formats/protocol/api.ts'
 import {
   describeErasure,

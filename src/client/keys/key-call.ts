@@ -1,6 +1,6 @@
 // The contract between `KeyDispatcher`, which queues, batches and retries the calls by key, and the two APIs that it sends them with:
 // `AppendApi` and `GetApi`. A call is one append or one `get`. Its error is `definite` if it is known to have had no effect.
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'

@@ -1,5 +1,5 @@
-import { deferred } from '../../base/async/deferred.ts'
-import { settledWithin } from '../../base/async/settled-within.ts'
+import { deferred } from '../../base/async/promises.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { abortedError } from '../common/abort.ts'

@@ -7,11 +7,11 @@
 // - in the list of a broker, until a request takes its calls;
 // - in no list, while that request is in flight, or while a call's consistency token is checked against fresh metadata.
 
-import { type Deferred, deferred } from '../../base/async/deferred.ts'
-import { settledWithin } from '../../base/async/settled-within.ts'
-import { WakeTimer } from '../../base/async/wake-timer.ts'
-import { LinkedQueue, QueueNode } from '../../base/linked-queue.ts'
-import { ResponseTimes } from '../../base/response-times.ts'
+import { WakeTimer } from '../../base/async/deadlines.ts'
+import { type Deferred, deferred } from '../../base/async/promises.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
+import { LinkedQueue, QueueNode } from '../../base/collections.ts'
+import { ResponseTimes } from '../../base/pacing.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import { type ErrorName, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'

@@ -3,7 +3,7 @@
 //
 // The requests name a partition that no topic has. A broker authorizes the keys of a request before it looks for their partition, so
 // it responds either with the denial or with an error about the partition. It reads and stores nothing, and counts no failed write.
-import { settledWithin } from '../../base/async/settled-within.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
 import { fromWireError, type WireError } from '../../formats/protocol/api.ts'
 import { append, getKeys } from '../../formats/protocol/keys.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'

@@ -3,7 +3,7 @@
 //
 // An *attempt* is one transmission of one batch, and a partition's `attempts` are those of its oldest batches. A broker is *distant* if
 // even its fastest responses take long, and its usual ones not much longer.
-import { ResponseTimes } from '../../base/response-times.ts'
+import { ResponseTimes } from '../../base/pacing.ts'
 import type { Connection } from '../../io/net/connection.ts'
 import type { ErrorName } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, TopicId } from '../../model/ids.ts'

@@ -6,9 +6,10 @@
 // 3. sender.ts takes the batch when it is due and flow-control.ts has room for it. It numbers the batch (idempotence.ts), and sends a
 //    produce request to the leader.
 // 4. sender.ts also gets the response, and retries or completes the batch. A completed batch gives each record its receipt.
-import { deferred } from '../../base/async/deferred.ts'
+
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
+import { deferred } from '../../base/async/promises.ts'
 import type { Timer } from '../../base/clock.ts'
 import { requireCompressor } from '../../formats/record/batch-compression.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'

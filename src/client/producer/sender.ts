@@ -13,8 +13,8 @@
 // An *attempt* is one transmission of one batch. `queue.attempts` lists the current attempts of a partition's oldest batches, so the next
 // batch to send is `queue.batches[queue.attempts.length]`. A *view* is the client's cached metadata of the cluster, a topic or a partition.
 
-import { FREEZE_THRESHOLD_MS } from '../../base/async/process-freeze-detector.ts'
-import { messageWithCauses } from '../../base/error-causes.ts'
+import { FREEZE_THRESHOLD_MS } from '../../base/async/deadlines.ts'
+import { messageWithCauses } from '../../base/errors.ts'
 import { fromWireError, type RequestOf, type ResponseOf, type WireError } from '../../formats/protocol/api.ts'
 import { produce } from '../../formats/protocol/produce.ts'
 import type { Connection } from '../../io/net/connection.ts'

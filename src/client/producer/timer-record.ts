@@ -2,9 +2,9 @@
 // headers carry the target topic, the due time and the original key. A record with the same id and target and a null value cancels the
 // timer, unless a header marks it as a delayed tombstone.
 
-import { duration } from '../../base/number-text.ts'
+import { skippedMs, unskippedClock } from '../../base/clock.ts'
+import { duration } from '../../base/display.ts'
 import type { Random } from '../../base/random.ts'
-import { skippedMs, unskippedClock } from '../../base/time-skips.ts'
 import { isDate, isUint8Array } from '../../base/type-checks.ts'
 import { DURATION_FORMS, type Duration } from '../../base/units.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -2,7 +2,7 @@
 // no other member gets the record. The consumer renews the lock until it sends its verdict: `accept` (done), `release` (deliver it again),
 // `reject` (failed for good) or `return` (given back without counting as an attempt). A delivery can also be cancelled, even before it has
 // arrived.
-import { QueueNode } from '../../base/linked-queue.ts'
+import { QueueNode } from '../../base/collections.ts'
 import type { CancelledJobs } from '../../formats/protocol/queues.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'

@@ -8,8 +8,8 @@
 // lost.
 
 import type { Timer } from '../../base/clock.ts'
-import { LinkedQueue } from '../../base/linked-queue.ts'
-import { operand, shellQuote } from '../../base/printable.ts'
+import { LinkedQueue } from '../../base/collections.ts'
+import { operand, shellQuote } from '../../base/display.ts'
 import { isError } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { RetryState } from '../cluster/retry.ts'

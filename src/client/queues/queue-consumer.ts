@@ -7,11 +7,11 @@
 //
 // A record whose earlier worker was lost may have crashed that process. So a client's workers take turns, through the `LastAttemptGate`, to
 // acquire such records for their last attempt.
-import { ChangeNotifier } from '../../base/async/change-notifier.ts'
-import { deferred } from '../../base/async/deferred.ts'
-import type { Timer } from '../../base/clock.ts'
-import { messageWithCauses } from '../../base/error-causes.ts'
-import { type SkipListener, timeSkipsOf } from '../../base/time-skips.ts'
+
+import { deferred } from '../../base/async/promises.ts'
+import { ChangeNotifier } from '../../base/async/waiting.ts'
+import { type SkipListener, type Timer, timeSkipsOf } from '../../base/clock.ts'
+import { messageWithCauses } from '../../base/errors.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { RetryState } from '../cluster/retry.ts'

@@ -1,4 +1,4 @@
-import { brandErrorClass } from '../../base/error-brand.ts'
+import { brandErrorClass } from '../../base/errors.ts'
 import { isDate } from '../../base/type-checks.ts'
 import type { Duration } from '../../base/units.ts'
 import { VltavaError } from '../../model/errors.ts'

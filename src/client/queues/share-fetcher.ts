@@ -22,7 +22,7 @@
 // A record whose previous delivery may have crashed a worker is *abandoned*. Its last attempt gets a fetch of its own, when the
 // `LastAttemptGate` gives this worker its turn.
 
-import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
+import { AdaptiveTimeout } from '../../base/async/deadlines.ts'
 import { fromWireError, type ResponseOf } from '../../formats/protocol/api.ts'
 import { type CancelledJobs, shareFetch } from '../../formats/protocol/queues.ts'
 import type { ReceivedMessage } from '../../io/net/connection.ts'

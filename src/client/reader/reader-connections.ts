@@ -1,6 +1,6 @@
 // The connections of the `Reader`, the small read-only client for browsers: one per broker address. Callers back off between attempts.
 
-import { deferred } from '../../base/async/deferred.ts'
+import { deferred } from '../../base/async/promises.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Wire } from '../../base/schema.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../../formats/protocol/api.ts'

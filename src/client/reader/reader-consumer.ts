@@ -1,8 +1,8 @@
 // The consumer of the `Reader`, the small read-only client for browsers. It delivers the batches that reader-fetcher.ts has buffered to a
 // `RecordStream`, in place of the full client's `Consumer`.
 
-import { ChangeNotifier } from '../../base/async/change-notifier.ts'
-import { deferred } from '../../base/async/deferred.ts'
+import { deferred } from '../../base/async/promises.ts'
+import { ChangeNotifier } from '../../base/async/waiting.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { compressionOf, isControl } from '../../formats/record/batch-format.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'

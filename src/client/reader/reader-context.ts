@@ -1,5 +1,5 @@
 // The shared state of a `Reader`, the small client for browsers that only reads.
-import type { CodecName } from '../../base/codec.ts'
+import type { CodecName } from '../../base/cpu.ts'
 import { AnyBrokerSender } from '../cluster/any-broker.ts'
 import { type ClientInit, resolveBootstrap } from '../cluster/bootstrap.ts'
 import { ClusterView } from '../cluster/cluster-view.ts'

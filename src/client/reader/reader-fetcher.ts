@@ -2,9 +2,9 @@
 // leaders, with one sessionless long poll per broker. It fetches only while no batch is buffered, so a partition's position is also its
 // fetch offset whenever a response arrives.
 
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
-import { messageWithCauses } from '../../base/error-causes.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
+import { messageWithCauses } from '../../base/errors.ts'
 import { fromWireError, type ResponseOf } from '../../formats/protocol/api.ts'
 import { fetch, listOffsets } from '../../formats/protocol/fetch.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'

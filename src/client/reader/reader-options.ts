@@ -1,6 +1,5 @@
 // The options of `createReader`, and of the consumer behind a reader's `records()`.
-import type { Log } from '../../base/log.ts'
-import { toLog } from '../../base/logger-adapter.ts'
+import { type Log, toLog } from '../../base/log.ts'
 import { FETCH_RESPONSE_MAX_BYTES } from '../../model/limits.ts'
 import type { ClientInit } from '../cluster/bootstrap.ts'
 import { CLIENT_OPTIONS, LOG_OPTION } from '../common/client-options.ts'

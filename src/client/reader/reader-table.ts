@@ -1,6 +1,6 @@
 // Feeds a table from a `Reader`, the small client for browsers. Only `vltava/client/table` imports this file, so that web pages without a
 // table do not load it.
-import { deferred } from '../../base/async/deferred.ts'
+import { deferred } from '../../base/async/promises.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'

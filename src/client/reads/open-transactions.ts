@@ -1,6 +1,6 @@
 // What the full client does about the open transactions that hold back a read: it waits for them, recognizes the caller's own, and looks up
 // their ids. The wait itself is in transaction-wait.ts, which the browser's reader uses too.
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import { read } from '../../formats/protocol/fetch.ts'
 import { identifyTransactions } from '../../formats/protocol/transactions.ts'

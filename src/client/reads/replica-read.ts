@@ -1,7 +1,7 @@
 // Sends one `read` request to one replica, and checks the response against the caller's consistency token. A token is a set of log
 // positions, such as those of the caller's own writes, that the replica must have committed before it responds. A position can never be
 // reached if its record was `lost` in an election, or is `unwritten`.
-import { settledWithin } from '../../base/async/settled-within.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import { read } from '../../formats/protocol/fetch.ts'
 import type { Connection } from '../../io/net/connection.ts'

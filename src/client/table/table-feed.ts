@@ -5,8 +5,7 @@
 // removed. A regular *check* compares the pass with the leaders' offsets to find that out. Another pass then loads beside the published
 // rows, and replaces them in one step (ADR 90).
 
-import { ChangeNotifier } from '../../base/async/change-notifier.ts'
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { ChangeNotifier, InterruptibleSleep } from '../../base/async/waiting.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
 import { type EpochPosition, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'

@@ -1,5 +1,5 @@
 // The rows of a table: the latest record of each key, as one read of the topic from its beginning has found them.
-import { toByteString } from '../../base/byte-string.ts'
+import { toByteString } from '../../base/bytes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import type { ConsumerRecord } from '../common/records.ts'

@@ -1,8 +1,8 @@
 // The public side of a table: `Table`, its snapshots, and the waits until it has applied a part of the log. A `TableFeed` reads the topic
 // in the background, and keeps the rows.
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
-import { toByteString } from '../../base/byte-string.ts'
-import { messageWithCauses } from '../../base/error-causes.ts'
+import { toByteString } from '../../base/bytes.ts'
+import { messageWithCauses } from '../../base/errors.ts'
 import { isUint8Array } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { hasKeyIndex } from '../../model/keys.ts'

@@ -3,7 +3,7 @@
 //
 // The owner is the `TransactionalProducer` that the transaction has borrowed. It has the transactional id, and sends the requests to the
 // coordinator. The identity is the producer id and epoch that the transaction uses, which it gets at its first write.
-import { deferred } from '../../base/async/deferred.ts'
+import { deferred } from '../../base/async/promises.ts'
 import type { Timer } from '../../base/clock.ts'
 import { fromWireError, type RequestOf } from '../../formats/protocol/api.ts'
 import { commitPositions } from '../../formats/protocol/groups.ts'

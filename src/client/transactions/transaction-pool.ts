@@ -2,8 +2,8 @@
 // transaction borrows a producer with an id from a lender, and gives it back at its end. An explicit id, which the application has named,
 // has a lender of its own. One further lender has the automatic ids, which the client generates.
 
-import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
-import { ChangeNotifier } from '../../base/async/change-notifier.ts'
+import { AdaptiveTimeout } from '../../base/async/deadlines.ts'
+import { ChangeNotifier } from '../../base/async/waiting.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { EXPLICIT_TRANSACTIONAL_IDS_MAX } from '../../model/limits.ts'
 import type { ClientContext } from '../cluster/client-context.ts'

@@ -3,12 +3,7 @@
 //
 // A write's `engine` names the path that it takes after the line. The line is *clear* for an engine if a write may go straight to it. A
 // `Schedule` is the timer id and the due time of one delayed send; the method `schedule` creates a recurring timer.
-import {
-  allMaybeAsync,
-  isPromiseLike,
-  type MaybeAsync,
-  mayBeUnawaited,
-} from '../../base/async/maybe-async.ts'
+import { allMaybeAsync, isPromiseLike, type MaybeAsync, mayBeUnawaited } from '../../base/async/promises.ts'
 import { isDate } from '../../base/type-checks.ts'
 import { DURATION_FORMS, type Duration } from '../../base/units.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'

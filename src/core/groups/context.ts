@@ -4,7 +4,7 @@
 //
 // The functions at the end convert between two forms of a set of partitions: a list by topic, and a set of keys, which are strings that
 // each name one partition.
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import {
   type PartitionIndex,

@@ -6,7 +6,7 @@
 //
 // A topic's *policy* is the settings in effect for it, from the workers' options and the group's configs. A *retry topic* is the topic
 // through which replayed dead letters reach only this group.
-import { operand } from '../../base/printable.ts'
+import { operand } from '../../base/display.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey, type TopicId, type TopicName, type TopicPartition } from '../../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'

@@ -4,7 +4,7 @@
 //
 // An operation has an invocation event and a completion event, and its `f` is its kind, such as `poll`. The *final phase* is the reads at
 // the end of a test, after all faults are healed.
-import { countWhile } from '../../base/count-while.ts'
+import { countWhile } from '../../base/collections.ts'
 import type { EmitAnomaly, EvidenceByCheck } from './anomaly.ts'
 import type { TopicPartitionKey } from './history.ts'
 import { eventIndex, type HistoryIndex, type IndexedOperation, type ObservedLog } from './history-index.ts'

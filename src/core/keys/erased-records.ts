@@ -2,7 +2,7 @@
 // records of that key before the marker count as erased at once, although they are removed only later.
 //
 // The caller collects the keys of a read with `erasableKeys`, looks up their markers, and filters the read with `withoutErasedRecords`.
-import { toByteString } from '../../base/byte-string.ts'
+import { toByteString } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { filterRecords } from '../../formats/record/batch-filter.ts'

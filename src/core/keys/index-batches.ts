@@ -3,7 +3,7 @@
 // A record gets an entry for its key. The first record of an item, which is the batch of one `append`, also gets an entry for the item's
 // id, and one for its send id if it has one. A send id tells the retry of a send from a later send that uses the same id again. An erasure
 // marker has a key and an id but no send id, and gets two further entries by which erasures are found.
-import { fromByteString } from '../../base/byte-string.ts'
+import { fromByteString } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import {

@@ -4,7 +4,7 @@
 // A run consists of 4 KiB blocks in the machine's byte order: a header block, and then blocks of 170 entries. The last word of a block is
 // its CRC-32C, seeded with the run's id and the block's number, so that a block in the wrong place fails the check too. The header has
 // fences: samples of the sorted hashes, which tell a search where to begin. A release that cannot read a run builds it again from the log.
-import { countWhile } from '../../base/count-while.ts'
+import { countWhile } from '../../base/collections.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import type { OffsetRange } from '../../model/object-storage/offset-ranges.ts'

@@ -1,7 +1,7 @@
 // The leader epochs of one log with their start offsets (Kafka: leader epoch cache). Two replicas compare their histories to find
 // where their logs diverge (KIP-101, KIP-279). The partition log owns and persists the mutable instance.
 import { assert, assertSafeInteger } from '../../base/assert.ts'
-import { countWhile } from '../../base/count-while.ts'
+import { countWhile } from '../../base/collections.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 
 /** Records from `startOffset` up to the start of the next entry were written by the leader of `epoch`. */

@@ -4,7 +4,7 @@
 // The root lists the newest data objects itself, after the manifests of the older ones. So an append usually writes one small manifest,
 // however long the range is.
 import { concatBytes } from '../../base/bytes.ts'
-import { countWhile } from '../../base/count-while.ts'
+import { countWhile } from '../../base/collections.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { RemoteRange } from '../../model/object-storage/remote-log.ts'

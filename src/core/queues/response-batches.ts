@@ -1,7 +1,7 @@
 // Collects the record batches for the response to a queue's fetch, in one partition. The share partition chooses the offsets to deliver,
 // and calls `take` for each *run*: a range of consecutive offsets within one batch that either all have a record to deliver, or all have
 // none. `build` then returns the batches.
-import { countWhile } from '../../base/count-while.ts'
+import { countWhile } from '../../base/collections.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { withRecords } from '../../formats/record/batch-filter.ts'

@@ -7,8 +7,8 @@
 // With a new disk, it has lost its log and its vote, so it does not count as the same follower or voter.
 import { assert, unreachable } from '../../base/assert.ts'
 import { concatBytes } from '../../base/bytes.ts'
+import { untilNextTickMs } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
-import { untilNextTickMs } from '../../base/ticks.ts'
 import { type RaftConfig, validateConfig } from './config.ts'
 import { type Leadership, Progress, ReadQueue } from './leader-state.ts'
 import {

@@ -3,7 +3,7 @@
 //
 // A time alone proves nothing, because shared storage or a heavy load slows every disk. So a verdict also needs most witnesses to be much
 // quicker at the same moment.
-import { duration } from '../../base/number-text.ts'
+import { duration } from '../../base/display.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { DiskTimes, Vitals } from '../../model/vitals.ts'
 

@@ -2,8 +2,8 @@
 // fetcher, and a queue of dirty partitions. A fetch visits only dirty partitions, so idle ones cost nothing. `PushPacing` times the
 // responses that the broker sends ahead of the session's requests.
 import { assert } from '../../base/assert.ts'
-import { LinkedQueue, QueueNode } from '../../base/linked-queue.ts'
-import { ResponseTimes } from '../../base/response-times.ts'
+import { LinkedQueue, QueueNode } from '../../base/collections.ts'
+import { ResponseTimes } from '../../base/pacing.ts'
 import { type Offset, PartitionMap, type TopicPartition } from '../../model/ids.ts'
 
 export interface SentOffsets {

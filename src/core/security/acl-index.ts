@@ -2,7 +2,7 @@
 // allow.everyone.if.no.acl.found, which opens the resources that no ACL of any principal applies to.
 //
 // Operations are bits in a mask. A principal with `=` in it is the subject of a certificate, which ACLs can spell in several ways.
-import { countWhile } from '../../base/count-while.ts'
+import { countWhile } from '../../base/collections.ts'
 import { ACL_WILDCARD, type Acl, type AclResource, ANY_PRINCIPAL } from '../../model/acls.ts'
 import { isIpRange, networkBits } from '../../model/ip-address.ts'
 import { CACHED_CERT_SUBJECTS_MAX, CACHED_CLIENT_HOSTS_MAX } from '../../model/limits.ts'

@@ -1,5 +1,5 @@
 // Finds the quota that applies to a client, and the token bucket that counts the client's usage against it.
-import { ThrottleBudget } from '../../base/throttle-budget.ts'
+import { ThrottleBudget } from '../../base/pacing.ts'
 import { QUOTA_BUDGETS_MAX } from '../../model/limits.ts'
 import { PrincipalIndex } from '../../model/principal-matching.ts'
 import { QUOTA_DEFAULT, type Quota, type QuotaEntity, type QuotaName, quotaKey } from '../../model/quotas.ts'

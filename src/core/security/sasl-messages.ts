@@ -1,7 +1,7 @@
 // Parses and formats the messages of SCRAM (RFC 5802, section 7), PLAIN (RFC 4616) and OAUTHBEARER (RFC 7628). Errors never quote
 // a message: a client that uses the wrong mechanism may have sent its password in it (SEC-36).
 import { fromBase64, toBase64 } from '../../base/bytes.ts'
-import type { Pbkdf2Params } from '../../base/hashing.ts'
+import type { Pbkdf2Params } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { SCRAM_ITERATIONS_MAX, SCRAM_ITERATIONS_MIN } from '../../model/limits.ts'
 

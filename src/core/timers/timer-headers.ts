@@ -1,6 +1,6 @@
 // Reads from the headers of a timer when it is due: once, at a time or after a delay, or repeatedly by a schedule. Anything that could mean
 // two different times is refused. Whether a schedule's pattern and zone exist shows only when its first run is computed.
-import { calendarTimeMs } from '../../base/calendar-time.ts'
+import { calendarTimeMs } from '../../base/parsing.ts'
 import { parseDurationMs } from '../../base/units.ts'
 import { TIMER_DELAY_MAX_MS } from '../../model/limits.ts'
 import {

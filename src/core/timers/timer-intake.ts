@@ -3,7 +3,7 @@
 //
 // The key of a client's record is the timer id; without a key, an id is generated. Control headers name the target topic, and give a due
 // time or a schedule. A null value cancels the timer with that id, unless a header asks to publish a tombstone.
-import { toByteString } from '../../base/byte-string.ts'
+import { toByteString } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import {
   BatchBuilder,

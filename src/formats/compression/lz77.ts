@@ -2,7 +2,7 @@
 // earlier output. This file has the cursor over the input, the buffer for the output, and the search for matches.
 
 import { viewOf } from '../../base/bytes.ts'
-import { CodecError } from '../../base/codec.ts'
+import { CodecError } from '../../base/cpu.ts'
 
 export function malformedDataError(problem: string): CodecError {
   return new CodecError('broken', problem)

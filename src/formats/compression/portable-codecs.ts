@@ -1,5 +1,5 @@
 // Pure JavaScript codecs, so that any consumer can read any batch that a leader accepted (docs/dependencies.md).
-import type { Codec, CodecName } from '../../base/codec.ts'
+import type { Codec, CodecName } from '../../base/cpu.ts'
 import { compressLz4, decompressLz4 } from './lz4.ts'
 import { CodecInput, CodecOutput, MatchFinder } from './lz77.ts'
 import { compressSnappy, decompressSnappy } from './snappy.ts'

@@ -3,7 +3,7 @@
 // wasm-decoder.ts first, so a new rule must be added there too.
 
 import { viewOf } from '../../base/bytes.ts'
-import { type Codec, type CodecName, EMPTY_STREAMS_MAX, unreadableByJavaError } from '../../base/codec.ts'
+import { type Codec, type CodecName, EMPTY_STREAMS_MAX, unreadableByJavaError } from '../../base/cpu.ts'
 import {
   BLOCK_CHECKSUMS_FLAG,
   CONTENT_SIZE_FLAG,
@@ -47,7 +47,7 @@ const LAST_LITERALS_MIN_BYTES = 5
 const LAST_MATCH_MARGIN_BYTES = 12
 
 /** The Java client reads one frame of independent blocks, up to its first empty block, and ignores whatever follows. */
-export function decompressLz4Strictly(input: CodecInput, output: CodecOutput): void {
+function decompressLz4Strictly(input: CodecInput, output: CodecOutput): void {
   decompressLz4(input, output)
   if (bytesReadByJava(new CodecInput(input.bytes, input.view)) < output.length)
     throw unreadableByJavaError('records follow the first frame or an empty block')
@@ -110,7 +110,7 @@ const VERSION_POSITION = 8
  * The Java client uses xerial/snappy-java. Where streams in its framing are concatenated, that library checks the version of each header
  * but the first, and recurses for each header.
  */
-export function decompressSnappyStrictly(input: CodecInput, output: CodecOutput): void {
+function decompressSnappyStrictly(input: CodecInput, output: CodecOutput): void {
   decompressSnappy(input, output)
   const chunks = new CodecInput(input.bytes, input.view)
   if (!isAtXerialHeader(chunks)) return
@@ -144,7 +144,7 @@ interface Frame {
  * The Java client streams through libzstd, which keeps only a frame's window in memory and verifies its checksum. The decoder in zstd.ts
  * does neither, so this function follows that decoder block by block, and makes the checks that it leaves out.
  */
-export function decompressZstdStrictly(input: CodecInput, output: CodecOutput): void {
+function decompressZstdStrictly(input: CodecInput, output: CodecOutput): void {
   // This cursor is one block behind the decoder's, so it reads only what the decoder has found valid.
   const decoded = new CodecInput(input.bytes, input.view)
   let frame: Frame | null = null

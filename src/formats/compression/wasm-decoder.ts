@@ -9,7 +9,7 @@
 // hands its compressed blocks to the module. All positions are addresses in that memory.
 
 import { viewOf } from '../../base/bytes.ts'
-import { type CodecName, isCodecError } from '../../base/codec.ts'
+import { type CodecName, isCodecError } from '../../base/cpu.ts'
 import { DECODER_MODULE_BASE64 } from './generated/decoder-module.ts'
 import {
   BLOCK_CHECKSUMS_FLAG,
@@ -72,7 +72,7 @@ export function createWasmDecoder(crc32: Crc32): WasmDecoder | null {
 }
 
 /** See assembly/index.ts. */
-export interface WasmExports {
+interface WasmExports {
   readonly memory: { readonly buffer: ArrayBuffer }
   freeStart(): number
   freeEnd(): number
@@ -91,7 +91,7 @@ export interface WasmExports {
 }
 
 /** Returned in place of the end of the output, if the input is left to the slower decoder. */
-export const DECLINED = 0
+const DECLINED = 0
 
 /** `input` is a cursor over the module's memory. Returns the end of the output; DECLINED and a CodecError both decline. */
 type FrameDecoder = (wasm: WasmExports, input: CodecInput, output: number, outputEnd: number) => number
@@ -99,7 +99,7 @@ type FrameDecoder = (wasm: WasmExports, input: CodecInput, output: number, outpu
 /** CRC-32 with gzip's polynomial, as an unsigned integer. */
 export type Crc32 = (bytes: Uint8Array) => number
 
-export function createFrameDecoders(crc32: Crc32): Readonly<Record<CodecName, FrameDecoder>> {
+function createFrameDecoders(crc32: Crc32): Readonly<Record<CodecName, FrameDecoder>> {
   return {
     gzip: (wasm, input, output, outputEnd) => decodeGzip(wasm, input, output, outputEnd, crc32),
     lz4: decodeLz4,

@@ -141,7 +141,7 @@ const MATCH_LENGTH_CODES = lengthCodes(3, [...repeat(32, 0), ...MATCH_EXTRA_BITS
  * Decodes the compressed blocks of one frame (RFC 8878 section 3.1.1.3): literals, then sequences that mix them with matches. It keeps the
  * tables and repeat offsets that later blocks reuse.
  */
-export class ZstdBlockDecoder {
+class ZstdBlockDecoder {
   readonly #output: CodecOutput
   /** The repeat offsets: the last three match distances, newest first. */
   readonly #repeatOffsets = [1, 4, 8]
@@ -263,9 +263,9 @@ function readSequencesCount(block: CodecInput): number {
  * The input needs this many spare bytes on both sides: bits are read as whole words, and an overrun is detected only after a
  * whole zstd sequence (literal length, offset, match length) of up to 83 bits.
  */
-export const PADDING_BYTES = 16
+const PADDING_BYTES = 16
 /** The most bits that one 32-bit read yields at any bit offset. */
-export const READ_BITS_MAX = 25
+const READ_BITS_MAX = 25
 
 const HUFFMAN_BITS_MAX = 11
 const HUFFMAN_WEIGHTS_MAX = 255
@@ -279,7 +279,7 @@ export interface EntropyDecodingTable {
   readonly entries: Int32Array
 }
 
-export interface FseLimits {
+interface FseLimits {
   readonly sizeLog2Max: number
   readonly symbolMax: number
 }
@@ -335,7 +335,7 @@ export class BackwardBitReader {
 }
 
 /** @param counts each symbol's normalized count, summing to 2^sizeLog2; -1 means "less than 1" and takes one state. */
-export function buildFseTable(counts: readonly number[], sizeLog2: number): EntropyDecodingTable {
+function buildFseTable(counts: readonly number[], sizeLog2: number): EntropyDecodingTable {
   const size = 1 << sizeLog2
   const entries = new Int32Array(size)
   let rareFrom = size
@@ -388,7 +388,7 @@ export function readFseTable(input: CodecInput, { sizeLog2Max, symbolMax }: FseL
 }
 
 /** Reads a Huffman table (RFC 8878 section 4.2.1). Weight w takes 2^(w-1) entries; the last symbol takes the rest. */
-export function readHuffmanTable(input: CodecInput): EntropyDecodingTable {
+function readHuffmanTable(input: CodecInput): EntropyDecodingTable {
   const header = input.byte()
   const weights =
     header < 128 ? readFseCompressedWeights(input.readSlice(header)) : readPlainWeights(input, header - 127)

@@ -7,7 +7,7 @@
 // and interpret the responses; they send nothing themselves. Clients hide the erased copies and brokers remove them, so both must use this
 // one rule.
 
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
 import { boolean, bytes, integer, list, nullable, oneOf, optional, struct, text } from '../../base/schema.ts'
 import {
   leaderEpochOrNoneSchema,

@@ -5,7 +5,7 @@
 // The broker responds to a session's requests in order, so a fetch state applies to its own request's response and all later ones, until a
 // response invalidates it (`needsNewFetchOffset`).
 
-import { LinkedQueue, QueueNode } from '../../base/linked-queue.ts'
+import { LinkedQueue, QueueNode } from '../../base/collections.ts'
 import { type PartitionKey, PartitionMap, partitionOfKey, type TopicPartition } from '../../model/ids.ts'
 import { FETCH_SESSION_PARTITIONS_MAX, PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 

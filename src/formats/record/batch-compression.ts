@@ -1,7 +1,6 @@
 // Compresses and decompresses the records of a batch. The header stays uncompressed, and the CRC covers the compressed bytes.
 
-import { type CodecName, type Compress, isCodecError } from '../../base/codec.ts'
-import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import { type ChecksumsAndCodecs, type CodecName, type Compress, isCodecError } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import {

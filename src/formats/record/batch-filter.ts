@@ -5,8 +5,7 @@
 // Readers that want only certain keys get a cut: an uncompressed batch with only those records. (It has nothing to do with the cut of a
 // backup.) A cut shares no memory with its source, names no producer, and has no valid checksum until it is sent.
 
-import { toByteString } from '../../base/byte-string.ts'
-import { concatBytes } from '../../base/bytes.ts'
+import { concatBytes, toByteString } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Offset } from '../../model/ids.ts'
 import { LOOKUP_KEY_MAX_BYTES } from '../../model/keys.ts'
@@ -103,7 +102,7 @@ function selectRecords(cursor: RecordCursor, keeps: (record: RecordCursor) => bo
 
 const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1, isTransactional: false } as const
 
-export interface BatchCuts<Group> {
+interface BatchCuts<Group> {
   readonly cuts: ReadonlyMap<Group, Uint8Array>
   /** The size of the batch after decompression. */
   readonly openedBytes: number

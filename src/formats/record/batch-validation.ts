@@ -411,7 +411,7 @@ function timestampProblem(timestampMs: number, bounds: TimestampBounds | null): 
  * Adds the record at fault to the error that a RecordCursor threw for this batch. It reads the batch again, so that valid batches
  * pay nothing for it. An error about the batch as a whole is returned as it is.
  */
-export function withMalformedRecord(thrown: unknown, batch: Uint8Array, decompressed?: Uint8Array): unknown {
+function withMalformedRecord(thrown: unknown, batch: Uint8Array, decompressed?: Uint8Array): unknown {
   if (!(thrown instanceof VltavaError)) return thrown
   let index = 0
   let recordsCount = 0

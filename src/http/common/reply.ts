@@ -1,7 +1,7 @@
 // The handler's responses, and how errors become statuses. A 4xx promises that nothing was stored. So if a write fails with a VltavaError
 // that is not `definite`, which means that the write may have had an effect, it gets a 504 whatever its error code is.
-import { stackWithCauses } from '../../base/error-causes.ts'
-import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { stackWithCauses } from '../../base/errors.ts'
+import type { RateLimitedLog } from '../../base/log.ts'
 import { ERRORS, type ErrorName, toVltavaError, VltavaError } from '../../model/errors.ts'
 
 export type ReplyHeaders = Record<string, string>

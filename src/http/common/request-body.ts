@@ -1,6 +1,6 @@
 // Reads the body of a request into memory, within the topic's size limit and the memory budget that all bodies share (budgets.ts). A sender
 // without permission must not be able to occupy that budget, so the permission to write is checked before a large or slow body is read on.
-import { deferred } from '../../base/async/deferred.ts'
+import { deferred } from '../../base/async/promises.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { TopicView } from '../../client/cluster/cluster-view.ts'

@@ -1,7 +1,7 @@
 // Reads the parameters and headers of a request to the HTTP interface for records, keys and streams. Whatever could be read in two ways is
 // refused.
 
-import { editDistance } from '../../base/edit-distance.ts'
+import { editDistance } from '../../base/parsing.ts'
 import { showValue } from '../../client/common/options.ts'
 import { parseBoundedJson } from '../../model/bounded-json.ts'
 import { VltavaError } from '../../model/errors.ts'

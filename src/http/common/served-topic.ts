@@ -1,6 +1,6 @@
 // One topic that the HTTP handler serves. `ServedTopic` gives the routes the topic's records as plain bytes, and its metadata, which the
 // client calls a *view*. If the topic has codecs, it also checks that a written record can be decoded, and applies their schemas.
-import { messageWithCauses } from '../../base/error-causes.ts'
+import { messageWithCauses } from '../../base/errors.ts'
 import type { Client } from '../../client/client.ts'
 import type { ClientContext } from '../../client/cluster/client-context.ts'
 import type { TopicView } from '../../client/cluster/cluster-view.ts'

@@ -3,10 +3,9 @@
 //
 // A feed *covers* a reader if it has every record from that reader's position on. A reader that is not covered reads the log, and gets any
 // error from there. So no records are kept for a stalled reader.
-import { fromByteString, toByteString } from '../../base/byte-string.ts'
+import { fromByteString, toByteString } from '../../base/bytes.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
-import { groupBy } from '../../base/group-by.ts'
-import { LinkedQueue, QueueNode } from '../../base/linked-queue.ts'
+import { groupBy, LinkedQueue, QueueNode } from '../../base/collections.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import type { EpochPosition } from '../../model/errors.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'

@@ -2,7 +2,7 @@
 // follows a feed, the cache of the latest records that all readers of the key or partition share (feeds.ts). Whenever the feed lacks the
 // records at the cursor's position, the cursor reads the log again.
 
-import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import type { RateLimitedLog } from '../../base/log.ts'
 import type { ClientEnvironment } from '../../client/common/environment.ts'
 import { parseToken } from '../../client/common/token.ts'
 import { reportingHeldBack, waitForPartition } from '../../client/reads/open-transactions.ts'

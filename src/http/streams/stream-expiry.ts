@@ -5,9 +5,9 @@
 // renewed. The cluster stores all this state, so any number of gateways share the work.
 //
 // Any producer may have written a record of either topic. So no record may stop the workers, or change the timer of another stream.
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
 import { equalBytes, toBase64Url } from '../../base/bytes.ts'
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { RateLimitedLog } from '../../base/log.ts'
 import { RetryLater } from '../../client/queues/retry-later.ts'
 import { bytes } from '../../client/typed/codecs/codec.ts'
 import type { TypedRecord } from '../../client/typed/codecs/record-decoder.ts'

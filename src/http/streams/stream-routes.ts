@@ -5,9 +5,9 @@
 // Two kinds of optional headers guard a write. Producer-Id, Producer-Epoch and Producer-Seq make a retry harmless, as for Kafka's
 // idempotent producers. Stream-Seq is a text that must ascend from write to write.
 import { concatBytes } from '../../base/bytes.ts'
-import { calendarTimeMs } from '../../base/calendar-time.ts'
+import { utcText } from '../../base/display.ts'
+import { calendarTimeMs } from '../../base/parsing.ts'
 import { randomId } from '../../base/random.ts'
-import { utcText } from '../../base/utc-text.ts'
 import { showValue } from '../../client/common/options.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { HTTP_ERRORS, HttpError, type Reply } from '../common/reply.ts'

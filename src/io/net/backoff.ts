@@ -1,4 +1,4 @@
-import { backoffDelayMs } from '../../base/backoff.ts'
+import { backoffDelayMs } from '../../base/pacing.ts'
 import type { Random } from '../../base/random.ts'
 
 interface BackoffOptions {

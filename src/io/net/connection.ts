@@ -4,9 +4,9 @@
 // has proved the cluster secret. A notification is a request without a response. A push is a further response to a request that has already
 // had its first one.
 import { assert } from '../../base/assert.ts'
-import { type Deferred, deferred } from '../../base/async/deferred.ts'
+import { type Deferred, deferred } from '../../base/async/promises.ts'
 import type { Clock } from '../../base/clock.ts'
-import { messageWithCauses } from '../../base/error-causes.ts'
+import { messageWithCauses } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
 import type { Schema } from '../../base/schema.ts'
 import { isError } from '../../base/type-checks.ts'

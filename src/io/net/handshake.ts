@@ -7,7 +7,7 @@
 //
 // A peer's *history* names the last forced recovery that it took part in. A peer from the other side of a recovery is refused.
 
-import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
+import { setTimerAfterIo } from '../../base/async/deadlines.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Mac } from '../../base/cpu.ts'
 import type { Log, LogFields } from '../../base/log.ts'

@@ -1,7 +1,7 @@
 // A network inside one process: `MemoryNetwork` connects pairs of `MemoryChannel`s.
 
 import { assert } from '../../base/assert.ts'
-import { type Deferred, deferred } from '../../base/async/deferred.ts'
+import { type Deferred, deferred } from '../../base/async/promises.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'

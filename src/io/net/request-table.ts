@@ -5,10 +5,8 @@
 //    barrier: its pong arrives after everything that the remote end had sent by then.
 // 3. The request fails when the pong or a later request's response arrives first, or when nothing arrives for `timeoutMs`.
 import { assert } from '../../base/assert.ts'
-import { FREEZE_THRESHOLD_MS } from '../../base/async/process-freeze-detector.ts'
-import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
-import type { Clock, Timer } from '../../base/clock.ts'
-import { untilNextTickMs } from '../../base/ticks.ts'
+import { FREEZE_THRESHOLD_MS, setTimerAfterIo } from '../../base/async/deadlines.ts'
+import { type Clock, type Timer, untilNextTickMs } from '../../base/clock.ts'
 import type { AnyApi } from '../../formats/protocol/api.ts'
 import type { Frame } from '../../formats/protocol/wire/frame.ts'
 import { VltavaError } from '../../model/errors.ts'

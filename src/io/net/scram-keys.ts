@@ -1,5 +1,5 @@
 // SCRAM key derivation (RFC 5802, section 3) for client and server. As in Kafka, passwords are UTF-8 encoded without SASLprep.
-import type { Hashing, HashName, Pbkdf2Params } from '../../base/hashing.ts'
+import type { Hashing, HashName, Pbkdf2Params } from '../../base/cpu.ts'
 
 export const SCRAM_HASHES = { 'SCRAM-SHA-256': 'SHA-256', 'SCRAM-SHA-512': 'SHA-512' } as const
 

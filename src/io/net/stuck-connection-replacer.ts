@@ -1,11 +1,10 @@
 // Replaces connections that are stuck after a network outage. TCP backs off its retransmissions exponentially, so a connection
 // can stay silent for as long again as the outage lasted, while a new connection works immediately.
 
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
-import type { Clock, Timer } from '../../base/clock.ts'
+import { setTimerAfterIo } from '../../base/async/deadlines.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
+import { type Clock, type Timer, untilNextTickMs } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
-import { untilNextTickMs } from '../../base/ticks.ts'
 import type { Connection } from './connection.ts'
 import { MIN_PROGRESS_BYTES } from './transfer-monitor.ts'
 import type { LivenessSignals } from './transport.ts'

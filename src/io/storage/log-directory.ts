@@ -11,7 +11,7 @@
 //   - inspect/: read-only access for `log dump` and `log verify`
 
 import { assert } from '../../base/assert.ts'
-import { SerialExecutor } from '../../base/async/serial-executor.ts'
+import { SerialExecutor } from '../../base/async/concurrency.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'

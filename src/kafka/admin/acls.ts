@@ -1,7 +1,7 @@
 // Serves Kafka's DescribeAcls, CreateAcls and DeleteAcls. The broker lists ACLs from its own metadata, and forwards changes to the active
 // controller. These APIs also work while the authorizer is off, so that ACLs can be set up before it is enabled.
 
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
 import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../formats/kafka-wire/apis/acls.ts'
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
 import { createAcls, deleteAcls } from '../../formats/protocol/security.ts'

@@ -1,10 +1,10 @@
 // Serves Kafka's DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. The broker describes configs from its own metadata. It turns
 // both kinds of change into the native `alter-configs` request, and forwards that to the active controller.
 
-import { messageWithCauses } from '../../base/error-causes.ts'
-import { groupBy } from '../../base/group-by.ts'
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import { splitList } from '../../base/text-list.ts'
+import { groupBy } from '../../base/collections.ts'
+import { messageWithCauses } from '../../base/errors.ts'
+import { RateLimitedLog } from '../../base/log.ts'
+import { splitList } from '../../base/parsing.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { checkDeadLetterConfig } from '../../broker/groups/dead-letter-config.ts'
 import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'

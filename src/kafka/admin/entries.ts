@@ -1,7 +1,7 @@
 // Helpers for the handlers of Kafka's admin requests. Such a request is a list of entries, such as topics or partitions, and each entry
 // succeeds or fails independently.
 
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import {
   type AccessImage,

@@ -1,8 +1,8 @@
 // Adding partitions to a topic moves its keys. In a queue that orders jobs by key, a new job can then overtake an unfinished job of its
 // key. Kafka's CreatePartitions can carry neither a confirmation nor a warning, so the broker logs a warning instead. This file asks every
 // group coordinator for its queues, to find the ordered ones that have a backlog in the growing topics.
-import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
-import { settledWithin } from '../../base/async/settled-within.ts'
+import { forEachConcurrently } from '../../base/async/concurrency.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import {
   describeOrderRisk,

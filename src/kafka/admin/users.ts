@@ -1,7 +1,7 @@
 // Serves Kafka's DescribeUserScramCredentials and AlterUserScramCredentials. Changes are forwarded to the active controller.
 
-import { groupBy } from '../../base/group-by.ts'
-import type { Hashing } from '../../base/hashing.ts'
+import { groupBy } from '../../base/collections.ts'
+import type { Hashing } from '../../base/cpu.ts'
 import {
   alterUserScramCredentialsApi,
   describeUserScramCredentialsApi,

@@ -1,5 +1,5 @@
-import { messageWithCauses } from '../../base/error-causes.ts'
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { messageWithCauses } from '../../base/errors.ts'
+import { RateLimitedLog } from '../../base/log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { createTopic } from '../../formats/protocol/topics.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -2,7 +2,7 @@
 // error code. The handler passes the reads to the broker's fetch handler, which native clients use too, and translates the results. In a
 // fetch session (KIP-227), only the partitions that may have changed are planned again.
 
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { FetchRequest, FetchResult } from '../../broker/fetch/fetch-data.ts'
 import { fetchApi } from '../../formats/kafka-wire/apis/fetch.ts'

@@ -1,7 +1,7 @@
 // Handlers for Kafka's classic group protocol: JoinGroup, SyncGroup, Heartbeat and LeaveGroup. Member metadata is copied, since a
 // subarray would keep the whole request in memory.
 
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { RateLimitedLog } from '../../base/log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { JoinRequest, MemberGeneration } from '../../core/groups/classic-group.ts'
 import {

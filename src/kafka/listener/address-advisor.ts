@@ -5,8 +5,7 @@
 // advertised address. Two things cause a warning: a client on another machine is given a loopback address, or a client keeps requesting
 // metadata without ever arriving (a bootstrap loop).
 import type { Clock, Timer } from '../../base/clock.ts'
-import type { Log } from '../../base/log.ts'
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { type Log, RateLimitedLog } from '../../base/log.ts'
 import { type HostPort, isLoopbackHost } from '../../io/net/server-address.ts'
 import { formatKafkaAddress } from '../../model/broker-addresses.ts'
 import type { NodeId } from '../../model/ids.ts'

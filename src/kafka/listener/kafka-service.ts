@@ -1,7 +1,7 @@
 // The entry point of a broker's Kafka listener. It accepts each new connection once the broker is ready and the connection limits allow it,
 // and wires it up: requests go from the `KafkaConnection` through SASL authentication to the dispatcher.
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
+import { RateLimitedLog } from '../../base/log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { FrameStream } from '../../io/net/frame-stream.ts'
 import type { ClientListener, KafkaAddress } from '../../model/broker-addresses.ts'

@@ -2,7 +2,7 @@
 // authenticated, and within its user's limit of connections. A client that skips SASL is authenticated at its first other request, by its
 // TLS certificate or as anonymous, if the settings allow that. `LoginSession` checks the credentials.
 
-import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
+import { setTimerAfterIo } from '../../base/async/deadlines.ts'
 import { viewOf } from '../../base/bytes.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { apiVersionsApi } from '../../formats/kafka-wire/apis/metadata.ts'

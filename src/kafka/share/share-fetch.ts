@@ -5,7 +5,7 @@
 // A member's `session` has its partitions at this broker, as in Kafka. `session.locks` acquires records and holds their locks, as it does
 // for a native worker.
 
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
 import type { ShareMember } from '../../broker/queues/member-session.ts'
 import type { ShareFetchPartition, ShareFetchPartitionResult } from '../../broker/queues/share-fetch.ts'
 import { shareFetchApi } from '../../formats/kafka-wire/apis/share-fetch.ts'

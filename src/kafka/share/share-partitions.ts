@@ -1,5 +1,5 @@
 // What ShareFetch and ShareAcknowledge both do for a partition: check it, apply its acknowledgements, and report its errors.
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
 import { toPartitionError } from '../../broker/common/partition-error.ts'
 import type { MemberSession, ShareMember } from '../../broker/queues/member-session.ts'
 import type { shareAcknowledgeApi, shareFetchApi } from '../../formats/kafka-wire/apis/share-fetch.ts'

@@ -1,7 +1,7 @@
 // Serves the requests that a Kafka producer sends to its transaction coordinator: InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn and
 // EndTxn. An idempotent producer without transactions sends InitProducerId too.
 
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { RateLimitedLog } from '../../base/log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { initProducerIdApi } from '../../formats/kafka-wire/apis/produce.ts'
 import {

@@ -2,7 +2,7 @@
 // their markers over the native protocol. A marker ends a transaction in one partition only. So the request is refused while a coordinator
 // still knows the transaction, because that coordinator could commit it in the other partitions.
 
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { RateLimitedLog } from '../../base/log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { writeTxnMarkersApi } from '../../formats/kafka-wire/apis/transaction-admin.ts'
 import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'

@@ -5,6 +5,7 @@
 // A backup can lack records. *Omissions* could not be read when it was made, which makes it a partial backup. *Damage* is objects of the
 // backup that went missing or corrupt later. Both are lists of affected partitions with a range of offsets.
 
+import { utcText } from '../../base/display.ts'
 import type { Random } from '../../base/random.ts'
 import {
   boolean,
@@ -18,7 +19,6 @@ import {
   text,
   union,
 } from '../../base/schema.ts'
-import { utcText } from '../../base/utc-text.ts'
 import { OFFSETS_TOPIC } from '../group-names.ts'
 import {
   clusterIdSchema,

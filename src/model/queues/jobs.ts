@@ -1,7 +1,7 @@
 // The states of a queue's jobs, and the names and limits for jobs that applications look up or cancel by an id of their own choice (ADR
 // 107). The key index turns the id into an offset, and the state of the queue tells what became of that offset.
 
-import { operand, shellQuote } from '../../base/printable.ts'
+import { operand, shellQuote } from '../../base/display.ts'
 import { VltavaError } from '../errors.ts'
 
 /** The states of an unfinished job that a queue can list. */

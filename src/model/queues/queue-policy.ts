@@ -1,7 +1,7 @@
 // A queue's *policy*: how it treats the records of one topic. The coordinator resolves the policy from the options of the workers and from
 // the group's configs, and the partition leaders apply it. Group configs, the CLI and the client also parse its limits here.
 
-import { shellQuote } from '../../base/printable.ts'
+import { shellQuote } from '../../base/display.ts'
 import { parseDurationMs } from '../../base/units.ts'
 import type { TopicName } from '../ids.ts'
 import { SHARE_LIMIT_MAX, SHARE_RATE_PERIOD_MAX_MS } from '../limits.ts'

@@ -1,5 +1,5 @@
 // Links a stored result or progress record to its job, so that erasing the job's key erases the record too (ADR 117).
-import { fromByteString, toByteString } from '../../base/byte-string.ts'
+import { fromByteString, toByteString } from '../../base/bytes.ts'
 import { ID_HEADER, JOB_HEADER, JOB_ID_HEADER, LOOKUP_KEY_MAX_BYTES } from '../keys.ts'
 import { type CopySource, parseCopySources } from './dead-letter-format.ts'
 

@@ -2,7 +2,7 @@
 // report (ADR 111). The age of the point bounds what a recovery on that standby would lose. The CLI and the console explain a status in the
 // same words, which are here too.
 
-import { duration } from '../../base/number-text.ts'
+import { duration } from '../../base/display.ts'
 import { type Infer, integer, nullable, oneOf, struct, text } from '../../base/schema.ts'
 import { nodeIdSchema } from '../id-schemas.ts'
 

@@ -1,5 +1,4 @@
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
+import { InterruptibleSleep, ThresholdWaiters } from '../../base/async/waiting.ts'
 import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset } from '../../model/ids.ts'

@@ -1,10 +1,9 @@
 // Verifies a user's password against the credentials in the metadata, in a SCRAM exchange or as plain text. An unknown user is checked
 // against a fake credential, so that the failure looks like a wrong password and does not reveal which users exist (SEC-26).
 
-import { ExecutorFullError, SerialExecutor } from '../../base/async/serial-executor.ts'
+import { ExecutorFullError, SerialExecutor } from '../../base/async/concurrency.ts'
 import { toBase64 } from '../../base/bytes.ts'
-import type { ChecksumsAndCodecs, Mac } from '../../base/cpu.ts'
-import type { Hashing } from '../../base/hashing.ts'
+import type { ChecksumsAndCodecs, Hashing, Mac } from '../../base/cpu.ts'
 import {
   authenticationFailed,
   buildServerFirst,

@@ -1,9 +1,8 @@
 // Connection limits for native and Kafka clients. Cluster nodes share the port and often an IP address with clients, so a
 // connection is counted only once it is known to be a client's.
 
-import type { Log } from '../../base/log.ts'
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import { ThrottleBudget } from '../../base/throttle-budget.ts'
+import { type Log, RateLimitedLog } from '../../base/log.ts'
+import { ThrottleBudget } from '../../base/pacing.ts'
 import type { ComponentSettings } from '../../core/metadata/settings/node-settings.ts'
 import { resolveQuota } from '../../core/security/quotas.ts'
 import { VltavaError } from '../../model/errors.ts'

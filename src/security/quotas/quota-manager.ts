@@ -3,7 +3,7 @@
 //
 // This class has what all connections of a node share. An account charges one client's usage to the token buckets of its quotas.
 
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { RateLimitedLog } from '../../base/log.ts'
 import { QuotaBudgets, QuotaUserNameResolver } from '../../core/security/quotas.ts'
 import type { QuotaClass } from '../../io/net/router.ts'
 import { type FetchRequestLimits, QuotaAccount } from './account.ts'

@@ -2,12 +2,12 @@
 // password, so that the brokers enforce that caller's permissions. Invariant: these clients have neither the gateway's own login nor its
 // client certificate.
 
-import { type Deferred, deferred } from '../../base/async/deferred.ts'
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import { SerialExecutor } from '../../base/async/serial-executor.ts'
+import { SerialExecutor } from '../../base/async/concurrency.ts'
+import { type Deferred, deferred } from '../../base/async/promises.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
 import type { Clock } from '../../base/clock.ts'
+import type { Hashing } from '../../base/cpu.ts'
 import type { Caller } from '../../base/fair-set.ts'
-import type { Hashing } from '../../base/hashing.ts'
 import { silentLog } from '../../base/log.ts'
 import { Client } from '../../client/client.ts'
 import { metadataRequest } from '../../client/cluster/any-broker.ts'

@@ -4,11 +4,10 @@
 //
 // A *stream* is a sequence of messages in the Durable Streams protocol, and can expire. A *live read* is a long poll or an event stream.
 // The listener limits the requests in progress, and shares those *places* among the callers; a request without one is not `isAdmitted`.
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { InterruptibleSleep } from '../../base/async/waiting.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Caller } from '../../base/fair-set.ts'
-import type { Log } from '../../base/log.ts'
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { type Log, RateLimitedLog } from '../../base/log.ts'
 import { Client } from '../../client/client.ts'
 import { showValue } from '../../client/common/options.ts'
 import { createClient } from '../../client/node.ts'

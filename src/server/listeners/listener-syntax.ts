@@ -1,7 +1,7 @@
 // The syntax of the settings that list a node's listeners, as in Kafka: their bind addresses, advertised addresses and security protocols.
 // Each is a list of entries such as `INTERNAL://:7101`. `readEntries` validates what the user wrote, and returns it as canonical text.
 // `parseEntries` later turns that text into values.
-import { splitList } from '../../base/text-list.ts'
+import { splitList } from '../../base/parsing.ts'
 import { hostInUrl, isWildcardUrl, parseServerAddress, withoutBrackets } from '../../io/net/server-address.ts'
 import { ADDRESS_MAX_CHARACTERS, LISTENER_NAME_MAX_CHARACTERS, LISTENERS_MAX } from '../../model/limits.ts'
 

@@ -1,7 +1,7 @@
 // The Prometheus metrics of a node's own resources: its disk, journal, memory and background tasks, and the requests that it refuses or
 // delays to protect them.
 
-import type { TaskTotals } from '../../base/async/task-monitor.ts'
+import type { TaskTotals } from '../../base/async/task-scope.ts'
 import type { JournalStats } from '../../io/storage/journal/journal.ts'
 import type { LogDirectory } from '../../io/storage/log-directory.ts'
 import {

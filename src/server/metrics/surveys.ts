@@ -1,9 +1,9 @@
 // Handles *surveys*: the requests with which the web console gets the statistics of a broker, or of many topics, logs or groups at once.
 // They use the same sources as the metrics.
 
-import { sharedWhileRunning } from '../../base/async/shared-while-running.ts'
+import { sharedWhileRunning } from '../../base/async/concurrency.ts'
 import type { Clock } from '../../base/clock.ts'
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
 import type { Process } from '../../base/process.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { groupsWithHiddenLag } from '../../broker/groups/hidden-lag.ts'

@@ -1,11 +1,11 @@
 // Watches a node's own disk and event loop (ADR 121). It is the shell of DiskJudge and LoopDelays: it runs their timer, probes the disk, and
 // asks the peers for their disk times. It needs neither its own disk nor an active controller, since both may be what has failed. While
 // the disk is well and no peer asks, it does no I/O.
+
+import { setTimerAfterIo } from '../../base/async/deadlines.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
-import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
-import type { Timer } from '../../base/clock.ts'
+import { type Timer, untilNextTickMs } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
-import { untilNextTickMs } from '../../base/ticks.ts'
 import type { ConnectPeer } from '../../broker/common/broker-environment.ts'
 import { type ClusterImage, ordinaryBrokers } from '../../core/metadata/cluster-image.ts'
 import { type DiskCondition, DiskJudge, LoopDelays } from '../../core/replication/disk-judge.ts'

@@ -1,6 +1,6 @@
 // The findings for `vltava cluster health` that a broker gets only by asking the leaders of partitions: the problems of the queues that it
 // coordinates, dead letters that nobody has replayed or skipped, and committed offsets beyond the end of a log.
-import { operand, shellQuote } from '../../base/printable.ts'
+import { operand, shellQuote } from '../../base/display.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { GROUP_COORDINATOR_TOPIC } from '../../broker/cluster/coordinator-topic.ts'
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'

@@ -1,10 +1,9 @@
 // The findings for `vltava cluster health` that a node has without asking any other: late work, and the state of its memory, disk, CPU and
 // background tasks. No I/O.
 
-import { FAILURE_STREAK_GAP_MS, type TaskMonitor } from '../../base/async/task-monitor.ts'
-import { messageWithCauses } from '../../base/error-causes.ts'
-import { byteSize, duration, plural } from '../../base/number-text.ts'
-import { shellQuote } from '../../base/printable.ts'
+import { FAILURE_STREAK_GAP_MS, type TaskMonitor } from '../../base/async/task-scope.ts'
+import { byteSize, duration, plural, shellQuote } from '../../base/display.ts'
+import { messageWithCauses } from '../../base/errors.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { type ClusterImage, partitionsOf } from '../../core/metadata/cluster-image.ts'
 import type { DiskCondition } from '../../core/replication/disk-judge.ts'

@@ -1,6 +1,6 @@
 // Turns a node's findings for `vltava cluster health` into a response of bounded size. It gives a few examples for each kind of problem,
 // and counts the rest. A finding that names a topic or group which the user may not describe is only counted. No I/O.
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
 import {
   PROBLEM_TEXT_MAX_CHARACTERS,
   PROBLEMS_PER_RESPONSE_MAX,

@@ -2,8 +2,8 @@
 // unable to reach a node that is only a controller. So a broker also asks those controllers, and relays their findings in its own response.
 
 import { AssertionError } from '../../base/assert.ts'
-import { settledWithin } from '../../base/async/settled-within.ts'
-import { sharedWhileRunning } from '../../base/async/shared-while-running.ts'
+import { sharedWhileRunning } from '../../base/async/concurrency.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { type ControllerAddress, knownControllers } from '../../broker/cluster/controller-channel.ts'
 import type { ConnectPeer } from '../../broker/common/broker-environment.ts'

@@ -5,7 +5,7 @@
 // a policy that keeps records back on purpose, such as a rate limit. A `pauseReason` is a limit of the partition that stops new deliveries,
 // such as too many locks. A `blockage` is any other reason why workers get none of the waiting records.
 
-import { plural } from '../../base/number-text.ts'
+import { plural } from '../../base/display.ts'
 import type { SharePartitionProgress } from '../../broker/groups/share-progress.ts'
 import { losingQueueFinding } from '../../broker/queues/retention-losses.ts'
 import { queueCommand, stuckQueueRemedy } from '../../client/admin/health/conditions.ts'

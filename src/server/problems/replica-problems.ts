@@ -1,7 +1,7 @@
 // Findings for `vltava cluster health`: the topics that would lose records, or refuse writes, after the loss of one broker although nobody
 // asked for that (ADR 66). Such a topic has fewer replicas than it should have, or a min.insync.replicas that needs all of them.
 
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../base/collections.ts'
 import {
   type ClusterImage,
   mayTakeReplicas,

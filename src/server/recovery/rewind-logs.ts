@@ -2,7 +2,7 @@
 // that, and does it. Transactions that are open at the point are then aborted. Every step can be repeated after a crash: a second run cuts
 // off the abort markers of the first, and writes them again.
 
-import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../base/async/concurrency.ts'
 import { toLogSettings } from '../../broker/partition/local-logs.ts'
 import { PointFile } from '../../broker/standby/point-file.ts'
 import { rangeInPlace } from '../../core/log/remote-part.ts'

@@ -1,6 +1,6 @@
 // Opens the data directory of a stopped node for a forced recovery. It does so as a start would: locked, with the journal replayed and the
 // logs recovered.
-import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../base/async/concurrency.ts'
 import { toLogSettings } from '../../broker/partition/local-logs.ts'
 import { rangeInPlace } from '../../core/log/remote-part.ts'
 import { type ClusterImage, partitionOf } from '../../core/metadata/cluster-image.ts'

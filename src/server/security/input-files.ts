@@ -12,8 +12,8 @@ import {
   statSync,
 } from 'node:fs'
 import { dirname, resolve } from 'node:path'
-import { shellQuote } from '../../base/printable.ts'
-import { decodeText } from '../../base/text-encoding.ts'
+import { shellQuote } from '../../base/display.ts'
+import { decodeText } from '../../base/unicode.ts'
 import { currentRunner, type Runner } from '../../io/platform/node/node-process.ts'
 import { fileErrorCodeOf } from '../../io/storage/files/file-system.ts'
 

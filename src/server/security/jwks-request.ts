@@ -1,6 +1,6 @@
 // Loads an identity provider's public keys (its JWKS) from a file or a URL. Redirects are not followed, so that the keys come only from the
 // configured address (SEC-27).
-import { decodeText } from '../../base/text-encoding.ts'
+import { decodeText } from '../../base/unicode.ts'
 import { httpGet } from '../../io/net/node/http-get.ts'
 import { isUntrustedCertificate } from '../../io/net/node/tls-problems.ts'
 import { JWKS_MAX_BYTES } from '../../model/limits.ts'

@@ -2,10 +2,9 @@
 // configured JWKS URL only; a token's `jku`, `x5u` and `jwk` are ignored (SEC-27).
 
 import type { JWTVerifyGetKey } from 'jose'
-import { settledWithin } from '../../base/async/settled-within.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
 import type { Clock } from '../../base/clock.ts'
-import type { Log } from '../../base/log.ts'
-import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { type Log, RateLimitedLog } from '../../base/log.ts'
 import { authenticationFailed } from '../../core/security/sasl-messages.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { CheckJwt } from '../../security/authentication/tokens.ts'

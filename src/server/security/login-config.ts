@@ -1,6 +1,6 @@
 // Reads and checks a node's settings for logins, which is how clients authenticate: whether one is required, the SASL mechanisms, and the
 // identity provider whose JWTs count for OAUTHBEARER. That provider publishes its keys at a JWKS URL.
-import { decodeText } from '../../base/text-encoding.ts'
+import { decodeText } from '../../base/unicode.ts'
 import type { StaticSettings } from '../../core/metadata/settings/current-settings.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { JWKS_MAX_BYTES } from '../../model/limits.ts'

@@ -1,7 +1,7 @@
 // One node of an in-process test cluster, which a test can start, kill and restart. Each start begins a new incarnation (`run`), which
 // stands for one process; the storage and the address outlive it. Unlike a simulated node, it uses real time and reports misuse as errors.
 
-import { type Deferred, deferred } from '../../base/async/deferred.ts'
+import { type Deferred, deferred } from '../../base/async/promises.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'

@@ -1,6 +1,6 @@
 // The disk of a test cluster's node: in memory, or a directory on this machine.
 
-import { deferred } from '../../base/async/deferred.ts'
+import { deferred } from '../../base/async/promises.ts'
 import type {
   DirectoryEntry,
   DiskSpace,

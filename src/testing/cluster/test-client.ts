@@ -1,7 +1,6 @@
 // Creates the clients of a test cluster or a simulation, with its clock, random numbers and network instead of the real ones.
 import type { Clock } from '../../base/clock.ts'
-import type { Log } from '../../base/log.ts'
-import { createLog } from '../../base/logger-adapter.ts'
+import { createLog, type Log } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import { DIFFERENCE_EVENTS } from '../../client/admin/create-topic.ts'
 import { Client } from '../../client/client.ts'

@@ -3,8 +3,7 @@
 
 import { assert } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
-import { type Log, silentLog } from '../../base/log.ts'
-import { toLog } from '../../base/logger-adapter.ts'
+import { type Log, silentLog, toLog } from '../../base/log.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
 import type { Duration } from '../../base/units.ts'
 import type { Client } from '../../client/client.ts'

@@ -1,7 +1,7 @@
 // Opens a WebSocket on the simulated network: the attempt of the connecting side, and the listeners that it reaches. The steps are modelled
 // separately, because a fault or a timeout can hit between any two: the TCP handshake, the upgrade request, and its response.
 
-import { type Deferred, deferred } from '../../base/async/deferred.ts'
+import { type Deferred, deferred } from '../../base/async/promises.ts'
 import type { Timer } from '../../base/clock.ts'
 import { CLOSE_CODES } from '../../io/net/close-codes.ts'
 import { formatHostPort, type HostPort } from '../../io/net/server-address.ts'

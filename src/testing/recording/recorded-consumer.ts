@@ -1,7 +1,7 @@
 // The consumer of the fault tests. It records each assignment and poll in the history, the list of all client operations that the checker
 // later searches for lost, duplicated and reordered records. An outcome of `info` means that the result is unknown, as in Jepsen.
 import { assert } from '../../base/assert.ts'
-import { type Deferred, deferred } from '../../base/async/deferred.ts'
+import { type Deferred, deferred } from '../../base/async/promises.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Client } from '../../client/client.ts'
 import type { StartPosition } from '../../client/cluster/start-position.ts'

@@ -1,4 +1,4 @@
-import { brandErrorClass } from '../../base/error-brand.ts'
+import { brandErrorClass } from '../../base/errors.ts'
 import type { SimulateOptions } from './simulate-options.ts'
 
 const TRACE_LINE_MAX_CHARACTERS = 160

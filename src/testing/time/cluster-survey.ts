@@ -1,7 +1,7 @@
 // `advanceTime` and `whenIdle` of a test cluster must know whether the cluster is still busy. A survey inspects all in-process brokers at
 // one instant, for the work that no single broker or worker can see: failovers, replication, and records on their way to a worker. It
 // reports each piece of such work as an `Activity`.
-import type { Activity, Subscription } from '../../base/time-skips.ts'
+import type { Activity, Subscription } from '../../base/clock.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { LeaderRole } from '../../broker/partition/leader-role.ts'
 import type { ClusterImage, PartitionImage, TopicImage } from '../../core/metadata/cluster-image.ts'

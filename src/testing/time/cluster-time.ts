@@ -2,8 +2,7 @@
 // "skips". A skip moves the wall clock, but not the monotonic clock or its timers, so no session or timeout notices it. Code that must
 // notice skips, such as a delay or a backoff, registers a `SkipListener`. The wall clock follows `Date` until a test "takes control" of it,
 // which `advanceTime` does.
-import type { Clock, Timer } from '../../base/clock.ts'
-import type { SkipListener, SkippableClock, TimeSkips } from '../../base/time-skips.ts'
+import type { Clock, SkipListener, SkippableClock, Timer, TimeSkips } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 

@@ -2,7 +2,7 @@
 // delay or a backoff, or the time at which a log becomes compactable. It skips only while the cluster is idle, so that whatever a handler
 // schedules counts from the time at which its record was due.
 
-import type { Activity, RateWait, SkipListener } from '../../base/time-skips.ts'
+import type { Activity, RateWait, SkipListener } from '../../base/clock.ts'
 import type { Duration } from '../../base/units.ts'
 import { booleanOption, type OptionsInput, resolveOptions, showValue } from '../../client/common/options.ts'
 import { durationOption, toMs } from '../../client/common/unit-options.ts'

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { AdaptiveTimeout } from '../../../src/base/async/adaptive-timeout.ts'
+import { AdaptiveTimeout } from '../../../src/base/async/deadlines.ts'
 
 it.each([
   ['no attempt', [], 0, 1_000],

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
 import {
   ExecutorClosedError,
   ExecutorFullError,
   SerialExecutor,
-} from '../../../src/base/async/serial-executor.ts'
+} from '../../../src/base/async/concurrency.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { nextTurn } from '../../support/promises.ts'
 
 describe('SerialExecutor', () => {

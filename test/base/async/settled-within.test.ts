@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { settledWithin } from '../../../src/base/async/settled-within.ts'
+import { settledWithin } from '../../../src/base/async/waiting.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 
 describe('settledWithin', () => {

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
 import { AssertionError } from '../../../src/base/assert.ts'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { NEVER, type Task, TaskScope } from '../../../src/base/async/task-scope.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 

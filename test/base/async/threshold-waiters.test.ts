@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { ThresholdWaiters } from '../../../src/base/async/threshold-waiters.ts'
+import { ThresholdWaiters } from '../../../src/base/async/waiting.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 
 describe('ThresholdWaiters', () => {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { setTimerAfterIo } from '../../../src/base/async/timer-after-io.ts'
+import { setTimerAfterIo } from '../../../src/base/async/deadlines.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 
 describe('setTimerAfterIo', () => {

@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
-import { ThresholdWaiters } from '../../../src/base/async/threshold-waiters.ts'
+import { ThresholdWaiters } from '../../../src/base/async/waiting.ts'
 import type { ReplicaFetchers } from '../../../src/broker/following/replica-fetchers.ts'
 import { FailoverMetadataDelay } from '../../../src/broker/requests/cluster-metadata.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'

@@ -1,7 +1,7 @@
 // A follower whose log begins anew where the leader's log starts, inside of a batch.
 
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import type { FollowerRole, LeaderBatches } from '../../../src/broker/partition/follower-role.ts'
 import type { FetchResponse } from '../../../src/core/replication/partition-follower.ts'
 import { baseOffsetOf, nextOffsetOf } from '../../../src/formats/record/batch-format.ts'

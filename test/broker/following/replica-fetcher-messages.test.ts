@@ -1,7 +1,7 @@
 // The messages that a fetcher of three partitions sends to a leader that the test plays.
 
 import { describe, expect, it, vi } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { ReassignmentThrottle } from '../../../src/broker/following/reassignment-throttle.ts'
 import { ReplicaFetcher } from '../../../src/broker/following/replica-fetcher.ts'
 import type { Partition } from '../../../src/broker/partition/partition.ts'

@@ -1,7 +1,7 @@
 // Stored positions across elections. Node 1 coordinates, and the topic is on nodes 2 and 3.
 
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import {
   encodeAssignment,

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { TransactionVerifier } from '../../../src/broker/coordinator-runtime/transaction-verifier.ts'
 import { GroupShard } from '../../../src/broker/groups/group-shard.ts'
 import { alterConfigs } from '../../../src/formats/protocol/configs.ts'

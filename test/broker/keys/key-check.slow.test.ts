@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import { BatchRecompressor } from '../../../src/broker/requests/batch-compression.ts'
 import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'

@@ -1,6 +1,6 @@
 // The shell that carries proposals of the in-sync set to the controller and its answers back.
 import { describe, expect, it } from 'vitest'
-import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
+import { type Deferred, deferred } from '../../../src/base/async/promises.ts'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
 import { IsrProposer, type ProposingLeader } from '../../../src/broker/partition/isr-proposer.ts'
 import type { IsrProposal, IsrResponse } from '../../../src/core/replication/isr.ts'

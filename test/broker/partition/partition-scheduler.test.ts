@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
-import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
+import { type Deferred, deferred } from '../../../src/base/async/promises.ts'
 import {
   PartitionScheduler,
   type ReconcileTaskKind,

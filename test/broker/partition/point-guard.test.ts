@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { silentLog } from '../../../src/base/log.ts'
 import { PointGuard } from '../../../src/broker/common/point-guard.ts'
 import type { PartitionLog } from '../../../src/io/storage/partition-log/partition-log.ts'

@@ -1,7 +1,7 @@
 // Role changes of one partition whose store responds when the test says so.
 
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import type { PartitionHistory } from '../../../src/broker/object-storage/reads/remote-history.ts'
 import { posixError } from '../../../src/io/storage/files/file-system.ts'
 import { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { type WriteListener, WriteWatcher } from '../../../src/broker/partition/delayed-requests.ts'
 
 function listener(name: string, outcomes: string[]): WriteListener {

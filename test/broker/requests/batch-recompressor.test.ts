@@ -1,9 +1,9 @@
 // Produce requests at one partition whose topic sets compression.type, with threads that the test ends by hand.
 
 import { describe, expect, it, vi } from 'vitest'
-import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
+import { type Deferred, deferred } from '../../../src/base/async/promises.ts'
 import { concatBytes } from '../../../src/base/bytes.ts'
-import type { BackgroundCompress } from '../../../src/base/codec.ts'
+import type { BackgroundCompress } from '../../../src/base/cpu.ts'
 import { silentLog } from '../../../src/base/log.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
+import { type Deferred, deferred } from '../../../src/base/async/promises.ts'
 import { concatBytes } from '../../../src/base/bytes.ts'
 import { DecompressionScheduler } from '../../../src/broker/requests/batch-compression.ts'
 import { DECOMPRESSION_QUEUE_MAX, DECOMPRESSION_QUEUE_MAX_BYTES } from '../../../src/model/limits.ts'

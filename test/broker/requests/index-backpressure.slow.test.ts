@@ -1,7 +1,7 @@
 // KEY-11: producers that outrun a key index. Slow renames delay the files of the index, but not the log.
 
 import { describe, expect, it, vi } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { IndexBackpressure } from '../../../src/broker/requests/produce-handler.ts'
 import { text } from '../../../src/index.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'

@@ -1,7 +1,7 @@
 // Batches of clients at one partition, of a leader epoch that the broker has or has not heard of.
 
 import { describe, expect, it, vi } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { ProduceHandler } from '../../../src/broker/requests/produce-handler.ts'
 import { fromWireError } from '../../../src/formats/protocol/api.ts'
 import { VltavaError } from '../../../src/model/errors.ts'

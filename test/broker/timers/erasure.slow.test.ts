@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { AssertionError } from '../../../src/base/assert.ts'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { Peers } from '../../../src/broker/cluster/peers.ts'
 import { eraseKeys } from '../../../src/formats/protocol/erasure.ts'
 import { partitionForKey } from '../../../src/formats/record/key-partition.ts'

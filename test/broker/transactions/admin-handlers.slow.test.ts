@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import type { BrokerNode } from '../../../src/broker/broker-node.ts'
 import { Peers } from '../../../src/broker/cluster/peers.ts'
 import {

@@ -1,6 +1,6 @@
 // Faults between the decision about a transaction and its markers.
 import { vi } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { electLeaders } from '../../../src/formats/protocol/elections.ts'
 import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
 import type { WiredTransaction } from './wired-transaction.ts'

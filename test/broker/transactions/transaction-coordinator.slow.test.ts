@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { alterConfigs } from '../../../src/formats/protocol/configs.ts'
 import { errorNameForCode, VltavaError } from '../../../src/model/errors.ts'
 import { partitionForCoordinatorKey } from '../../../src/model/topic-name.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { concatBytes } from '../../../src/base/bytes.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { expectRefusal } from '../groups/wired-group.ts'

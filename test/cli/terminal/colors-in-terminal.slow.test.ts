@@ -1,6 +1,6 @@
 import { stripVTControlCharacters } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { shellQuote } from '../../../src/base/printable.ts'
+import { shellQuote } from '../../../src/base/display.ts'
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
 import { LAUNCHER } from '../../end-to-end/command.ts'
 import { lacksPty, startPty } from '../pty.ts'

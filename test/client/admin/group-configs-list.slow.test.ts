@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { forEachConcurrently } from '../../../src/base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../../src/base/async/concurrency.ts'
 import { GROUP_CONFIGS_PAGE_MAX } from '../../../src/formats/protocol/configs.ts'
 import { staged } from '../groups/stage.ts'
 

@@ -1,5 +1,5 @@
 // Transactions that stay open, for tests of what operators see.
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import type { BrokerNode } from '../../../src/broker/broker-node.ts'
 import type { Client, ProducerRecord } from '../../../src/index.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
+import { type Deferred, deferred } from '../../../src/base/async/promises.ts'
 import { countPolls, LongPolls } from '../../../src/client/cluster/long-polls.ts'
 import { LONG_POLLS_MAX } from '../../../src/model/limits.ts'
 

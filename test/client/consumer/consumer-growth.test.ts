@@ -1,6 +1,6 @@
 // A topic gets more partitions while it is read.
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import type { ConsumerOptions } from '../../../src/client/consumer/consumer-options.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { FakePartition, type FakeTopic } from '../fake-cluster.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { ConsumerIterator } from '../../../src/client/consumer/record-delivery.ts'
 import { nextTurn } from '../../support/promises.ts'
 

@@ -1,6 +1,6 @@
 // How clients treat erased letters and replays, mostly before the brokers have removed them.
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { findErasures } from '../../../src/formats/protocol/erasure.ts'
 import { PermanentError, text, VltavaError } from '../../../src/index.ts'
 import { tap } from '../keys/scene.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import type { Client } from '../../../src/index.ts'
 import { topicProgressGroup } from '../../../src/model/queues/dead-letter-format.ts'
 import { type Simulation, simulate } from '../../../src/testing/index.ts'

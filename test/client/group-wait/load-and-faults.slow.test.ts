@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { WATCHES_MAX } from '../../../src/client/group-wait/group-waits.ts'
 import { simulate } from '../../../src/testing/index.ts'
 import { errorOf, failure, never } from '../../support/promises.ts'

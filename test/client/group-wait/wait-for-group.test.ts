@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import type { Receipt } from '../../../src/index.ts'
 import { staged } from '../groups/stage.ts'
 import { Requests, textTopic, withTransactions } from '../transactions/stage.ts'

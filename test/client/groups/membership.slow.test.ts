@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import type { GroupConsumer, VltavaError } from '../../../src/index.ts'
 import { errorOf, never } from '../../support/promises.ts'
 import { staged, work } from './stage.ts'

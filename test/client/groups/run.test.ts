@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import type { RecordHandler, Stall } from '../../../src/index.ts'
 import { never } from '../../support/promises.ts'
 import { expectTurnAfterBlocking } from './blocking-call.ts'

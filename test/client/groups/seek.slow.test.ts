@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { offsetsOf, staged, work } from './stage.ts'
 
 describe('GroupConsumer: seek with concurrency', () => {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import type { RecordHandler } from '../../../src/index.ts'
 import { never } from '../../support/promises.ts'
 import { ORDERS_0, offsetsOf, staged, work } from './stage.ts'

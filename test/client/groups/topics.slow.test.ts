@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { formatToken, parseToken } from '../../../src/client/common/token.ts'
 import { type GroupConsumerOptions, resolveGroupOptions } from '../../../src/client/groups/group-options.ts'
 import { errorOf } from '../../support/promises.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { KeyLookup } from '../../../src/broker/keys/key-lookup.ts'
 import { confirmLeader } from '../../../src/formats/protocol/peer/keys.ts'
 import { errorOf } from '../../support/promises.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import { append, getKeys } from '../../../src/formats/protocol/keys.ts'
 import { text, UNCHANGED } from '../../../src/index.ts'

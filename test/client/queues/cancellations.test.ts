@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { EarlyCancellations } from '../../../src/client/queues/delivery.ts'
 import { jobsCancelled } from '../../../src/formats/protocol/queues.ts'
 import { SHARE_LOCKS_MAX } from '../../../src/model/limits.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { PermanentError } from '../../../src/index.ts'
 import { Connection } from '../../../src/io/net/connection.ts'
 import { never } from '../fake-cluster.ts'

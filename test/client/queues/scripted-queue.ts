@@ -1,5 +1,5 @@
 // A queue worker against brokers whose share-fetch and share-acknowledge responses the test writes.
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { type RequestOf, wireError } from '../../../src/formats/protocol/api.ts'
 import { findCoordinator } from '../../../src/formats/protocol/groups.ts'
 import { describeQueue } from '../../../src/formats/protocol/queue-admin.ts'

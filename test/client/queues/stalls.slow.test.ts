@@ -1,6 +1,6 @@
 // Whatever keeps waiting records from a worker must show in the worker, in `queue describe` and in the list of problems.
 import { expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { formatQueue } from '../../../src/cli/queue.ts'
 import { type Stall, VltavaError } from '../../../src/index.ts'
 import { logOfWarnings, type Stage } from '../groups/stage.ts'

@@ -1,6 +1,6 @@
 // The reader has a consumer of its own (ADR 41), so most scenarios run on the full client too: the two must not drift apart.
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { text } from '../../../src/client/typed/codecs/schema-codecs.ts'
 import { fetch } from '../../../src/formats/protocol/fetch.ts'
 import { VltavaError } from '../../../src/model/errors.ts'

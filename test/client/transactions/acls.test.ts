@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 import { errorOf } from '../../support/promises.ts'
 import { refund, textTopic, valuesOf } from './stage.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, expectTypeOf, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import {
   type ExactlyOnceOptions,
   PermanentError,

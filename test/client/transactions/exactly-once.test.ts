@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { errorOf, never } from '../../support/promises.ts'
 import { committedBy, copyOffset, offsetsBelow, start } from './exactly-once-stage.ts'
 import { Requests, refund, valuesOf, withTransactions } from './stage.ts'

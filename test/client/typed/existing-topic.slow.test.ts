@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { createLog } from '../../../src/base/logger-adapter.ts'
+import { createLog } from '../../../src/base/log.ts'
 import { type TopicCreateOptions, text } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 import { toArray } from '../../support/promises.ts'

@@ -1,7 +1,7 @@
 import { gunzipSync } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
 import { concatBytes, equalBytes } from '../../../src/base/bytes.ts'
-import { type CodecName, isCodecError } from '../../../src/base/codec.ts'
+import { type CodecName, isCodecError } from '../../../src/base/cpu.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import { createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'
 import { createWebCpu } from '../../../src/io/platform/web/web-cpu.ts'

@@ -1,6 +1,6 @@
 // Compares the WebAssembly decoder with the decoders that define what a leader accepts: the strict ones, and zlib.
 import { crc32, type Gunzip, gunzipSync } from 'node:zlib'
-import { type CodecName, isCodecError } from '../../../src/base/codec.ts'
+import { type CodecName, isCodecError } from '../../../src/base/cpu.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import { createStrictCodec } from '../../../src/formats/compression/strict-codecs.ts'
 import { createWasmDecoder } from '../../../src/formats/compression/wasm-decoder.ts'

@@ -1,7 +1,7 @@
 // Frames with one peculiarity each, built around the records of a batch, and what Kafka 4.4's broker and Java consumer make of them.
 import { gzipSync } from 'node:zlib'
 import { viewOf } from '../../../src/base/bytes.ts'
-import type { CodecName } from '../../../src/base/codec.ts'
+import type { CodecName } from '../../../src/base/cpu.ts'
 import { xxhash32 } from '../../../src/formats/compression/lz4.ts'
 import { xxhash64Low } from '../../../src/formats/compression/strict-codecs.ts'
 import { type BatchFields, withCompression } from '../../../src/formats/record/batch-format.ts'

@@ -1,6 +1,6 @@
 // Seeded input for differential tests of decoders: small valid frames of many shapes, and changes to them.
 import { gzipSync } from 'node:zlib'
-import type { CodecName } from '../../../src/base/codec.ts'
+import type { CodecName } from '../../../src/base/cpu.ts'
 import type { Random } from '../../../src/base/random.ts'
 import { createPortableCodec } from '../../../src/formats/compression/portable-codecs.ts'
 import { sample } from './samples.ts'

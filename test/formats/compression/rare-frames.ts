@@ -1,6 +1,6 @@
 // Frames that break exactly one rule, which random mutations rarely or never achieve.
 import { gzipSync } from 'node:zlib'
-import type { CodecName } from '../../../src/base/codec.ts'
+import type { CodecName } from '../../../src/base/cpu.ts'
 
 export const fromHex = (hex: string): Buffer => Buffer.from(hex.replaceAll(' ', ''), 'hex')
 

@@ -8,7 +8,7 @@
 // the others          kafka-python
 import { readFileSync } from 'node:fs'
 import { gzipSync } from 'node:zlib'
-import type { CodecName } from '../../../src/base/codec.ts'
+import type { CodecName } from '../../../src/base/cpu.ts'
 import { rawBatch } from '../record/batches.ts'
 
 export const CODECS: readonly CodecName[] = ['gzip', 'snappy', 'lz4', 'zstd']

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { isCodecError } from '../../../src/base/codec.ts'
+import { isCodecError } from '../../../src/base/cpu.ts'
 import { xxhash64Low } from '../../../src/formats/compression/strict-codecs.ts'
 import { decompressStoredBatch, validateBatches } from '../../../src/formats/record/batch-validation.ts'
 import { createNodeClientCpu, createNodeCpu } from '../../../src/io/platform/node/node-cpu.ts'

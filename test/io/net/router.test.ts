@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { AssertionError } from '../../../src/base/assert.ts'
-import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
+import { type Deferred, deferred } from '../../../src/base/async/promises.ts'
 import type { AnyApi } from '../../../src/formats/protocol/api.ts'
 import { metadataChanged } from '../../../src/formats/protocol/cluster-metadata.ts'
 import { fetch } from '../../../src/formats/protocol/fetch.ts'

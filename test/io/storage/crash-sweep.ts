@@ -1,7 +1,7 @@
 // Stops a process before each of its file operations in turn and looks at what the next one finds: after a kill, after a
 // power loss that loses all that was not synced, and after ones that lose parts of it by chance.
 
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import { type MemoryFileSystem, randomPowerLoss } from '../../../src/io/storage/files/memory-file-system.ts'
 import { nextTurn } from '../../support/promises.ts'

@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
-import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
+import { type Deferred, deferred } from '../../../src/base/async/promises.ts'
 import type { FrameHandlers, FrameStream } from '../../../src/io/net/frame-stream.ts'
 import { KafkaConnection } from '../../../src/kafka/listener/kafka-connection.ts'
 import { VltavaError } from '../../../src/model/errors.ts'

@@ -1,7 +1,7 @@
 // The Kafka listeners of three brokers on virtual time: everything from the frames inward.
 
 import { expect } from 'vitest'
-import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
+import { type Deferred, deferred } from '../../../src/base/async/promises.ts'
 import { concatBytes } from '../../../src/base/bytes.ts'
 import type { BrokerNode } from '../../../src/broker/broker-node.ts'
 import { committedBatches } from '../../../src/cli/kafka-client/partition-logs.ts'

@@ -1,6 +1,6 @@
 // A cluster on virtual time with one tiered partition.
 
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { emptyRange } from '../../../src/model/object-storage/remote-log.ts'
 import { lines, startStage } from '../../support/stage.ts'
 

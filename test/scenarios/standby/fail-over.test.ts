@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { Regions } from './regions.ts'
 
 it.each([3, 1])(

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { GroupCoordinator } from '../../../src/broker/groups/group-coordinator.ts'
 import { json, text } from '../../../src/client/browser.ts'
 import { VltavaError } from '../../../src/model/errors.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import type { SharePartitionStatus } from '../../../src/broker/queues/share-context.ts'
 import { text } from '../../../src/client/node.ts'
 import { LAG_METRIC_PARTITIONS_MAX } from '../../../src/model/limits.ts'

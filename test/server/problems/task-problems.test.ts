@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { TaskRun } from '../../../src/base/async/task-monitor.ts'
+import { TaskRun } from '../../../src/base/async/task-scope.ts'
 import { taskProblems } from '../../../src/server/problems/node-problems.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 

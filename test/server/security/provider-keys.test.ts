@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import * as jose from 'jose'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { messageWithCauses } from '../../../src/base/error-causes.ts'
+import { messageWithCauses } from '../../../src/base/errors.ts'
 import { readConfig } from '../../../src/server/config.ts'
 import {
   KEYS_MAX_AGE_MS,

@@ -127,7 +127,7 @@ export const HALF_BROKEN_MUTANTS: readonly Mutant[] = [
     name: 'a pause of the controller counts as the silence of its brokers',
     item: 'CALM',
     edit: {
-      file: 'src/base/running-time.ts',
+      file: 'src/base/clock.ts',
       text: 'this.#countedMs += Math.min(passedMs, COUNTED_PER_TICK_MAX_MS)',
       replacement: 'this.#countedMs += passedMs',
     },

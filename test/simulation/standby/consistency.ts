@@ -3,7 +3,7 @@
 // - WHOLE: a transaction is whole or absent, and none stays open
 // - PROGRESS-AHEAD: no committed offset or progress of a queue is ahead of its records, or of the outputs made from them
 // - TIMER-ONCE, SCHEDULE: no timer and no run of the schedule is published twice
-import { groupBy } from '../../../src/base/group-by.ts'
+import { groupBy } from '../../../src/base/collections.ts'
 import { decodeRecord } from '../../../src/core/groups/record-format.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { isInternalTopicName } from '../../../src/model/topic-name.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
+import { deferred } from '../../../src/base/async/promises.ts'
 import { createClient, text } from '../../../src/client/node.ts'
 import { findTestClock } from '../../../src/io/platform/node/node-clock.ts'
 import { simulate, simulateMany, startCluster } from '../../../src/testing/index.ts'

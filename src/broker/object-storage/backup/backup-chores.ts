@@ -5,10 +5,9 @@
 // A restore protects the backup that it reads with a pin, which is an object in the store. A deletion first writes a mark there, which
 // keeps new restores away.
 
-import type { TaskRun } from '../../../base/async/task-monitor.ts'
-import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
-import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
-import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
+import { NEVER, type TaskLoop, type TaskRun } from '../../../base/async/task-scope.ts'
+import { RateLimitedLog } from '../../../base/log.ts'
+import { type Backoff, backoffDelayMs } from '../../../base/pacing.ts'
 import { hasKnownBackup, isChoreBroker } from '../../../core/metadata/cluster-image.ts'
 import { ownershipOf } from '../../../core/metadata/object-storage/decide-store-ownership.ts'
 import {

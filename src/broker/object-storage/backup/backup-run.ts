@@ -7,11 +7,10 @@
 //
 // A partition that is unreadable, or has no leader for too long, is *omitted*: the backup goes on without its records.
 
-import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
-import type { TaskRun } from '../../../base/async/task-monitor.ts'
-import type { TaskScope } from '../../../base/async/task-scope.ts'
-import type { Backoff } from '../../../base/backoff.ts'
-import { groupBy } from '../../../base/group-by.ts'
+import { forEachConcurrently } from '../../../base/async/concurrency.ts'
+import type { TaskRun, TaskScope } from '../../../base/async/task-scope.ts'
+import { groupBy } from '../../../base/collections.ts'
+import type { Backoff } from '../../../base/pacing.ts'
 import { EMPTY_IMAGE, partitionOf } from '../../../core/metadata/cluster-image.ts'
 import { topicConfigOf } from '../../../core/metadata/settings/topic-configs.ts'
 import { backUpPartition, changeBackup, type UploadStep } from '../../../formats/protocol/peer/backups.ts'

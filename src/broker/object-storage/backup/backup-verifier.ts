@@ -3,7 +3,7 @@
 //
 // A cursor has the number of partitions that are done (`partitionCount`), and an offset in the next one. The `token` is a random id that
 // all steps of one verification share. For a backup of this cluster, the outcome is recorded in the metadata.
-import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../../base/async/concurrency.ts'
 import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
 import type { RequestOf } from '../../../formats/protocol/api.ts'
 import {

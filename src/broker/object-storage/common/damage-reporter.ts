@@ -1,9 +1,8 @@
 // Damage is a missing or corrupt object in the store. This file records it in the metadata, which makes the leader upload those records
 // again, and keeps a replica from deleting its own copy of them meanwhile.
 
-import type { TaskRun } from '../../../base/async/task-monitor.ts'
-import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
-import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
+import { NEVER, type TaskLoop, type TaskRun } from '../../../base/async/task-scope.ts'
+import { RateLimitedLog } from '../../../base/log.ts'
 import { partitionOf } from '../../../core/metadata/cluster-image.ts'
 import { storeMarkerKey } from '../../../core/object-storage/object-names.ts'
 import { reportDamage } from '../../../formats/protocol/peer/object-store.ts'

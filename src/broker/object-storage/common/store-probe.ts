@@ -8,12 +8,11 @@
 // other can be bound.
 
 import { AssertionError } from '../../../base/assert.ts'
-import { settledWithin } from '../../../base/async/settled-within.ts'
-import type { TaskRun } from '../../../base/async/task-monitor.ts'
-import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
-import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
+import { NEVER, type TaskLoop, type TaskRun } from '../../../base/async/task-scope.ts'
+import { settledWithin } from '../../../base/async/waiting.ts'
 import { equalBytes, toBase64Url } from '../../../base/bytes.ts'
-import { messageWithCauses } from '../../../base/error-causes.ts'
+import { messageWithCauses } from '../../../base/errors.ts'
+import { type Backoff, backoffDelayMs } from '../../../base/pacing.ts'
 import { type Random, randomBytes, randomId } from '../../../base/random.ts'
 import {
   type BrokerImage,

@@ -4,10 +4,10 @@
 // of one offset in the background, and throws. The fetch then parks as if the partition had no records, and the end of the load wakes it
 // (OBJ-14). The number of loads in flight is limited, and each takes one *slot*.
 
-import { settledWithin } from '../../../base/async/settled-within.ts'
-import type { TaskRun } from '../../../base/async/task-monitor.ts'
+import type { TaskRun } from '../../../base/async/task-scope.ts'
+import { settledWithin } from '../../../base/async/waiting.ts'
 import type { Clock, Timer } from '../../../base/clock.ts'
-import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
+import { RateLimitedLog } from '../../../base/log.ts'
 import type { AbortedTransaction } from '../../../core/log/aborted-transactions.ts'
 import type { WireError } from '../../../formats/protocol/api.ts'
 import { batchSizeOf, nextOffsetOf } from '../../../formats/record/batch-format.ts'

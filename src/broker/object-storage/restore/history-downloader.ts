@@ -1,11 +1,10 @@
 // A restore can leave a topic's records in the object store, where they are read in place. This file downloads such records to the
 // replicas, once an operator has asked for it. Each replica extends its own log backwards, while the partition serves clients. When all
 // replicas report the earlier log start, the leader commits to the metadata that the download is finished.
-import type { TaskRun } from '../../../base/async/task-monitor.ts'
-import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
-import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
-import { byteSize } from '../../../base/number-text.ts'
-import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
+import { NEVER, type TaskLoop, type TaskRun } from '../../../base/async/task-scope.ts'
+import { byteSize } from '../../../base/display.ts'
+import { RateLimitedLog } from '../../../base/log.ts'
+import { type Backoff, backoffDelayMs } from '../../../base/pacing.ts'
 import { lacksRemoteEpochs } from '../../../core/log/remote-part.ts'
 import { type ClusterImage, hostsOf, type TopicImage } from '../../../core/metadata/cluster-image.ts'
 import {

@@ -2,10 +2,10 @@
 // in objects of the new topic, before that topic exists. So every replica downloads them like the records, and no log has the records
 // without the markers when it starts to lead. A topic with a key index is always downloaded.
 
-import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
-import { toByteString } from '../../../base/byte-string.ts'
+import { forEachConcurrently } from '../../../base/async/concurrency.ts'
+import { toByteString } from '../../../base/bytes.ts'
+import { groupBy } from '../../../base/collections.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import { groupBy } from '../../../base/group-by.ts'
 import type { TopicImage } from '../../../core/metadata/cluster-image.ts'
 import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
 import { findErasures, type RecordCopy } from '../../../formats/protocol/erasure.ts'

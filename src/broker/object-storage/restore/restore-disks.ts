@@ -2,7 +2,7 @@
 //
 // A restore adds topics in *steps*. A topic is either downloaded to its replicas, or stays in the object store and is read from there.
 
-import { byteSize } from '../../../base/number-text.ts'
+import { byteSize } from '../../../base/display.ts'
 import {
   type ClusterImage,
   isBrokerActive,

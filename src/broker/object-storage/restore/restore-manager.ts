@@ -3,10 +3,9 @@
 //
 // A restore can leave a topic's records in the object store, where they are read "in place". The `HistoryDownloader` brings such records to
 // the replicas once an operator asks for it. A pin is an object that keeps a backup from deletion while a restore reads it.
-import { settledWithin } from '../../../base/async/settled-within.ts'
-import { groupBy } from '../../../base/group-by.ts'
-import { byteSize } from '../../../base/number-text.ts'
-import { operand } from '../../../base/printable.ts'
+import { settledWithin } from '../../../base/async/waiting.ts'
+import { groupBy } from '../../../base/collections.ts'
+import { byteSize, operand } from '../../../base/display.ts'
 import { type ClusterImage, isBrokerActive } from '../../../core/metadata/cluster-image.ts'
 import { minIsrOf } from '../../../core/metadata/eligible-replicas.ts'
 import { awaitedReplicas, restoringPartitions } from '../../../core/metadata/object-storage/decide-restore.ts'

@@ -1,10 +1,9 @@
 // Carries out this broker's share of the running restores. One broker creates the metadata. Then each leader either copies its partitions'
 // objects into this cluster's store, or downloads them into its log. At the end, one broker removes the pin, the object that has kept the
 // backup from deletion. All work follows from the metadata, so it resumes after any failure.
-import type { TaskRun } from '../../../base/async/task-monitor.ts'
-import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
-import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
-import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
+import { NEVER, type TaskLoop, type TaskRun } from '../../../base/async/task-scope.ts'
+import { RateLimitedLog } from '../../../base/log.ts'
+import { type Backoff, backoffDelayMs } from '../../../base/pacing.ts'
 import { type ClusterImage, isChoreBroker } from '../../../core/metadata/cluster-image.ts'
 import {
   awaitedReplicas,

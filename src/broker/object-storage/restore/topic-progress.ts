@@ -1,7 +1,7 @@
 // When a single topic is restored from a backup, this file brings back the progress of its groups and queues: their committed offsets and
 // the states of their share partitions. It replays the backup's `__consumer_offsets`, and sends each group's part to its coordinator. The
 // topic is created only afterwards, so a broker that takes over the restore simply does it all again.
-import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../../base/async/concurrency.ts'
 import type { GroupRecord } from '../../../core/groups/group-records.ts'
 import { decodeRecord, encodeRecord } from '../../../core/groups/record-format.ts'
 import { progressRecords } from '../../../core/groups/restored-progress.ts'

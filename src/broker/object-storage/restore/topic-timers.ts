@@ -1,8 +1,8 @@
 // When a single topic is restored under its name, this file brings back its delayed records and schedules. It reads the backup's
 // `__vltava_timers`, and sends the topic's pending timers to their leaders, with the topic's new id. The topic is created only afterwards,
 // and nothing is published before that, so a broker that takes over the restore simply does it all again.
-import { toByteString } from '../../../base/byte-string.ts'
-import { groupBy } from '../../../base/group-by.ts'
+import { toByteString } from '../../../base/bytes.ts'
+import { groupBy } from '../../../base/collections.ts'
 import { isOfDeletedUser, withUserStamp } from '../../../core/timers/schedules.ts'
 import {
   idOf,

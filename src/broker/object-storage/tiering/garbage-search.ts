@@ -2,9 +2,9 @@
 // candidate, and a walk through the manifests of the partitions and of all backups keeps those that it reaches.
 //
 // After a takeover or a recovery, the same search makes the list of the objects that must be spared.
-import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../../base/async/concurrency.ts'
+import { groupBy } from '../../../base/collections.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import { groupBy } from '../../../base/group-by.ts'
 import { type ClusterImage, hasKnownBackup, partitionOf } from '../../../core/metadata/cluster-image.ts'
 import { GarbageCandidates, type ObjectOwner } from '../../../core/object-storage/listed-objects.ts'
 import { type ManifestReference, rootOf } from '../../../core/object-storage/manifest.ts'

@@ -8,8 +8,8 @@
 // 3. Find the garbage (core/object-storage/garbage.ts). Spare the objects that were unknown when this cluster took over the store or was
 //    recovered, because they may be the only copy of what the former cluster uploaded (`KeptObjects`).
 // 4. Wait for readers that began with older metadata (OBJ-12), and delete.
-import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
-import type { TaskRun } from '../../../base/async/task-monitor.ts'
+import { forEachConcurrently } from '../../../base/async/concurrency.ts'
+import type { TaskRun } from '../../../base/async/task-scope.ts'
 import { type ClusterImage, isChoreBroker } from '../../../core/metadata/cluster-image.ts'
 import { ownershipOf } from '../../../core/metadata/object-storage/decide-store-ownership.ts'
 import { logsDirectory } from '../../../core/object-storage/object-names.ts'

@@ -6,8 +6,9 @@
 // The manifests form a tree. A leaf is a data object, or a damaged manifest that hides the data objects below it. A data object with an
 // intact index gets the same bytes under the same key, which also heals the backups that share it. Any other leaf is replaced by new
 // objects under a new root manifest.
-import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
+
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
+import { type Backoff, backoffDelayMs } from '../../../base/pacing.ts'
 import type { AbortedTransaction } from '../../../core/log/aborted-transactions.ts'
 import { EpochHistory } from '../../../core/log/epoch-history.ts'
 import { sharedEpochs } from '../../../core/log/remote-part.ts'

@@ -6,7 +6,7 @@
 // while there are no objects. To commit is to have the controller store a new range. Each object also has the state of the idempotent
 // producers at its end.
 
-import type { RateLimitedLog } from '../../../base/rate-limited-log.ts'
+import type { RateLimitedLog } from '../../../base/log.ts'
 import type { AbortedTransaction } from '../../../core/log/aborted-transactions.ts'
 import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
 import { uploadTimeOf } from '../../../core/object-storage/tiering.ts'

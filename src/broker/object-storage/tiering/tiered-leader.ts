@@ -3,9 +3,9 @@
 // on from the metadata alone.
 
 import { AssertionError } from '../../../base/assert.ts'
-import type { TaskRun } from '../../../base/async/task-monitor.ts'
-import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
-import { agingTimeMs } from '../../../base/time-skips.ts'
+import type { TaskRun } from '../../../base/async/task-scope.ts'
+import { agingTimeMs } from '../../../base/clock.ts'
+import { type Backoff, backoffDelayMs } from '../../../base/pacing.ts'
 import { type ConfigMap, isTiered, isUploadEnabled } from '../../../core/metadata/settings/topic-configs.ts'
 import {
   type KnownObjects,

@@ -5,10 +5,9 @@
 // Local retention pauses while the `probe`, this broker's test of the store, reports a problem.
 
 import { AssertionError } from '../../../base/assert.ts'
-import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
-import type { TaskRun } from '../../../base/async/task-monitor.ts'
-import { NEVER, type PeriodicTask, type TaskLoop } from '../../../base/async/task-scope.ts'
-import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
+import { forEachConcurrently } from '../../../base/async/concurrency.ts'
+import { NEVER, type PeriodicTask, type TaskLoop, type TaskRun } from '../../../base/async/task-scope.ts'
+import { RateLimitedLog } from '../../../base/log.ts'
 import type { RetentionClockReading } from '../../../core/log/retention.ts'
 import { partitionOf } from '../../../core/metadata/cluster-image.ts'
 import { type ConfigMap, isTiered, localRetentionOf } from '../../../core/metadata/settings/topic-configs.ts'

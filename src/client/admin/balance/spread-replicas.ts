@@ -4,7 +4,7 @@
 // A step takes synchronous replicas of a partition to other brokers, or swaps them with those of a smaller partition of its topic. It
 // changes only the `Layout`, the model from which `admin` plans a balance. Where it can, it keeps the partition within a lane (ADR 119).
 
-import { groupBy } from '../../../base/group-by.ts'
+import { groupBy } from '../../../base/collections.ts'
 import { DiskRoom } from '../../../model/disk-space.ts'
 import type { Tally } from '../../../model/even-shares.ts'
 import {

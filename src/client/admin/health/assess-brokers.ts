@@ -1,8 +1,7 @@
 // Turns what a health check has observed into findings about single brokers and standbys: their state, disks, versions and own reports; no
 // I/O. A broker's `contact` is the result of asking it directly: it is `silent`, `starting` or `serving`. Where a broker gave no stats or
 // problems, a string says why, such as `denied` by ACLs. The same goes for the quorum.
-import { plural } from '../../../base/number-text.ts'
-import { printableLine } from '../../../base/printable.ts'
+import { plural, printableLine } from '../../../base/display.ts'
 import { fromReportedProblem } from '../../../formats/protocol/surveys.ts'
 import { compareSeverities, type Finding, severityOf } from '../../../model/problems.ts'
 import {

@@ -1,8 +1,7 @@
 // Turns what a health check saw into problems and a verdict; no I/O. The findings about partitions and consumer groups are here, and those
 // about nodes in assess-brokers.ts and assess-quorum.ts.
-import { groupBy } from '../../../base/group-by.ts'
-import { plural } from '../../../base/number-text.ts'
-import { operand } from '../../../base/printable.ts'
+import { groupBy } from '../../../base/collections.ts'
+import { operand, plural } from '../../../base/display.ts'
 import type { VltavaError } from '../../../model/errors.ts'
 import { electionCommand, type OfflineCause, offlineRemedy } from '../../../model/offline-cause.ts'
 import { compareSeverities, type Finding, severityOf } from '../../../model/problems.ts'

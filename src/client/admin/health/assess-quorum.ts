@@ -1,7 +1,7 @@
 // The health check's findings about the controller quorum: no active controller, silent voters, missing votes, and too many voters in one
 // rack. No I/O.
 
-import { plural } from '../../../base/number-text.ts'
+import { plural } from '../../../base/display.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import { FAULT_TOLERANT_COUNT } from '../../../model/limits.ts'
 import type { Finding } from '../../../model/problems.ts'

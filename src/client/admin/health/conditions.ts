@@ -1,5 +1,5 @@
 // The conditions and the remedies that several parts of the health check share.
-import { operand, printableLine, shellQuote } from '../../../base/printable.ts'
+import { operand, printableLine, shellQuote } from '../../../base/display.ts'
 import type { ProblemSubject } from '../../../model/problems.ts'
 import { RECOVERY_LAST_RESORT } from '../../../model/recovery.ts'
 import type { TopicHealth } from '../cluster-summary-admin.ts'

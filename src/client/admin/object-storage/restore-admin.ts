@@ -1,7 +1,7 @@
 // `client.admin.restores`. The brokers do the work, and these calls start it and poll its progress. Restored records are *in place* if they
 // are read from the object store, without a copy on the replicas. A *pin* is an object that keeps a backup from deletion while a restore
 // reads it.
-import { operand } from '../../../base/printable.ts'
+import { operand } from '../../../base/display.ts'
 import type { RequestOf } from '../../../formats/protocol/api.ts'
 import {
   cancelRestore,

@@ -1,6 +1,6 @@
 // Guards `createPartitions`. A queue with `orderByKey` runs the jobs of one key in order, which works only within a partition. Adding
 // partitions moves keys, so a key's new jobs could overtake its unfinished ones in the old partition.
-import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../../base/async/concurrency.ts'
 import {
   describeOrderRisk,
   describeUncheckedOrder,

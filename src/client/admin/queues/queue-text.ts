@@ -1,6 +1,6 @@
 // The words for jobs and their states, and for a queue's order, limits and conflicts, which the CLI, the console and the health check
 // share.
-import { count, plural } from '../../../base/number-text.ts'
+import { count, plural } from '../../../base/display.ts'
 import type { JobState } from '../../../model/queues/jobs.ts'
 import {
   burstSuffix,

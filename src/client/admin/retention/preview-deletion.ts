@@ -1,6 +1,6 @@
 // Tells which stored records a change of configs would delete, so that the console and the CLI can ask before they make it.
-import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
-import { plural } from '../../../base/number-text.ts'
+import { forEachConcurrently } from '../../../base/async/concurrency.ts'
+import { plural } from '../../../base/display.ts'
 import { isTopicDefault } from '../../../core/metadata/settings/topic-defaults.ts'
 import { toVltavaError } from '../../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../../model/ids.ts'

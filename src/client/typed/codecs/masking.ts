@@ -1,7 +1,7 @@
 // Tells whether a schema's output still shows a text or a number of its input. One that only determines the output, as a password does its
 // hash, is as hidden as one that is dropped, and must not be stored.
 import { toBase64 } from '../../../base/bytes.ts'
-import { groupBy } from '../../../base/group-by.ts'
+import { groupBy } from '../../../base/collections.ts'
 import { isDate, isUint8Array } from '../../../base/type-checks.ts'
 import { type Places, timeMsOf } from './schema-trial.ts'
 

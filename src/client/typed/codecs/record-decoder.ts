@@ -1,7 +1,7 @@
 // Turns consumed records into typed ones, by decoding their keys and values with the codecs of their topic. A codec may be asynchronous, so
 // `decode` returns a promise only if a codec does. A codec that is marked `~contextual` also gets the record's topic and headers.
-import { isPromiseLike, type MaybeAsync } from '../../../base/async/maybe-async.ts'
-import { messageWithCauses } from '../../../base/error-causes.ts'
+import { isPromiseLike, type MaybeAsync } from '../../../base/async/promises.ts'
+import { messageWithCauses } from '../../../base/errors.ts'
 import { isCodecUnavailable, VltavaError } from '../../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../../model/ids.ts'
 import { isErasure } from '../../../model/keys.ts'

@@ -1,6 +1,6 @@
 // Turns typed keys and values into the records that a producer sends.
-import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from '../../../base/async/maybe-async.ts'
-import { messageWithCauses } from '../../../base/error-causes.ts'
+import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from '../../../base/async/promises.ts'
+import { messageWithCauses } from '../../../base/errors.ts'
 import { isDate, isUint8Array } from '../../../base/type-checks.ts'
 import { isWellFormed, LONE_SURROGATE } from '../../../base/unicode.ts'
 import type { Duration } from '../../../base/units.ts'

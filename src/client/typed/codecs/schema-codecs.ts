@@ -5,8 +5,8 @@
 // A format may be unable to store a part of a value, such as a Map or a method in JSON. That part is a *loss*, and the codec refuses the
 // value if a consumer would notice it. `withSchema` encodes a value in these steps: the format serializes it and lists the losses,
 // `checkLosses` judges those, the schema validates it, and a `Store` chooses what the record holds.
-import { andThen, isPromiseLike, type MaybeAsync } from '../../../base/async/maybe-async.ts'
-import { brandErrorClass } from '../../../base/error-brand.ts'
+import { andThen, isPromiseLike, type MaybeAsync } from '../../../base/async/promises.ts'
+import { brandErrorClass } from '../../../base/errors.ts'
 import { isDate, isError, toStringTag } from '../../../base/type-checks.ts'
 import { isWellFormed, LONE_SURROGATE } from '../../../base/unicode.ts'
 import { TOO_DEEP } from '../../../model/bounded-json.ts'

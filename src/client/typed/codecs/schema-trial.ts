@@ -1,8 +1,8 @@
 // Standard Schema cannot list a schema's fields or undo its transforms. So the client learns about a schema from *trials*: it runs the
 // schema on a changed copy of a value. A series of trials is a generator, so that one text serves synchronous and async schemas. Other
 // values in one field show the *effects* of that field on the output.
-import { isPromiseLike, type MaybeAsync } from '../../../base/async/maybe-async.ts'
-import { groupBy } from '../../../base/group-by.ts'
+import { isPromiseLike, type MaybeAsync } from '../../../base/async/promises.ts'
+import { groupBy } from '../../../base/collections.ts'
 import { isDate } from '../../../base/type-checks.ts'
 import type { AnyCodec } from './codec.ts'
 import type { CodecDefinition, Format, Read, ValidationResult, ValueCheck } from './schema-codecs.ts'

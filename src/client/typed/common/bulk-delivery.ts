@@ -1,7 +1,6 @@
 // Sends the records of one `sendAll` call. A `Bulk` collects and encodes them. A `BulkDelivery` sends a list as fast as the producer's
 // buffer takes it, and reports it as one outcome. A `StreamDelivery` sends an async iterable in parts, each as a list.
-import { deferred } from '../../../base/async/deferred.ts'
-import { isPromiseLike, type MaybeAsync } from '../../../base/async/maybe-async.ts'
+import { deferred, isPromiseLike, type MaybeAsync } from '../../../base/async/promises.ts'
 import type { Clock, Timer } from '../../../base/clock.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import type { CallAbort } from '../../common/abort.ts'

@@ -1,7 +1,7 @@
 // Reads a typed topic without a group. It imports no producer, group or admin code, so that pages that only read stay small.
 import { ASYNC_DISPOSE } from '../../../base/async/dispose.ts'
-import { isPromiseLike } from '../../../base/async/maybe-async.ts'
-import { messageWithCauses } from '../../../base/error-causes.ts'
+import { isPromiseLike } from '../../../base/async/promises.ts'
+import { messageWithCauses } from '../../../base/errors.ts'
 import type { Duration } from '../../../base/units.ts'
 import { isCodecUnavailable, VltavaError } from '../../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../../model/ids.ts'

@@ -1,6 +1,6 @@
 // What all typed topics of one client share. The sends, calls by key, jobs and workers of a topic each get it whole.
 
-import { settledWithin } from '../../../base/async/settled-within.ts'
+import { settledWithin } from '../../../base/async/waiting.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Call } from '../../cluster/call.ts'
 import type { Consumer } from '../../consumer/consumer.ts'

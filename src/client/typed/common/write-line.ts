@@ -6,9 +6,14 @@
 // write whose key still has an earlier write in the other engine is *held* until that one has ended. It gives up its turn meanwhile,
 // because the key may be waiting for a transaction that has more to send.
 
-import { type Deferred, deferred } from '../../../base/async/deferred.ts'
-import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from '../../../base/async/maybe-async.ts'
-import { WakeTimer } from '../../../base/async/wake-timer.ts'
+import { WakeTimer } from '../../../base/async/deadlines.ts'
+import {
+  type Deferred,
+  deferred,
+  isPromiseLike,
+  type MaybeAsync,
+  mayBeUnawaited,
+} from '../../../base/async/promises.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { partitionForKey } from '../../../formats/record/key-partition.ts'
 import type { PartitionIndex } from '../../../model/ids.ts'

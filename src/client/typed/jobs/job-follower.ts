@@ -1,7 +1,8 @@
 // `topic.followJobs()`: reads the jobs of one key, and polls the states of those that are unfinished (ADR 107).
-import { InterruptibleSleep } from '../../../base/async/interruptible-sleep.ts'
-import { mayBeUnawaited } from '../../../base/async/maybe-async.ts'
-import { groupBy } from '../../../base/group-by.ts'
+
+import { mayBeUnawaited } from '../../../base/async/promises.ts'
+import { InterruptibleSleep } from '../../../base/async/waiting.ts'
+import { groupBy } from '../../../base/collections.ts'
 import { toVltavaError } from '../../../model/errors.ts'
 import { checkGroupId } from '../../../model/group-names.ts'
 import { ID_HEADER } from '../../../model/keys.ts'

@@ -4,8 +4,8 @@
 // *replay*, runs as a job of its own. So for a failed job, this file also looks for its replays and its dead letter, and reports what
 // became of those.
 
-import { fromByteString } from '../../../base/byte-string.ts'
-import { groupBy } from '../../../base/group-by.ts'
+import { fromByteString } from '../../../base/bytes.ts'
+import { groupBy } from '../../../base/collections.ts'
 import type { RequestOf, ResponseOf } from '../../../formats/protocol/api.ts'
 import { findJobs } from '../../../formats/protocol/queue-jobs.ts'
 import { partitionForKey } from '../../../formats/record/key-partition.ts'

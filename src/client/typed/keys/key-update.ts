@@ -4,10 +4,9 @@
 // is appended. Only then is the value confirmed by a linearizable get (KEY-23).
 //
 // An error is definite if the append certainly had no effect. After a conflict that is not definite, the round's outcome is unknown.
-import { deferred } from '../../../base/async/deferred.ts'
-import { isPromiseLike, type MaybeAsync } from '../../../base/async/maybe-async.ts'
-import { toByteString } from '../../../base/byte-string.ts'
-import { messageWithCauses } from '../../../base/error-causes.ts'
+import { deferred, isPromiseLike, type MaybeAsync } from '../../../base/async/promises.ts'
+import { toByteString } from '../../../base/bytes.ts'
+import { messageWithCauses } from '../../../base/errors.ts'
 import { type ErrorName, toVltavaError, VltavaError } from '../../../model/errors.ts'
 import { abortedError } from '../../common/abort.ts'
 import { showValue } from '../../common/options.ts'

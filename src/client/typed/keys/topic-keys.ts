@@ -9,7 +9,7 @@ import {
   isPromiseLike,
   type MaybeAsync,
   mayBeUnawaited,
-} from '../../../base/async/maybe-async.ts'
+} from '../../../base/async/promises.ts'
 import { toVltavaError } from '../../../model/errors.ts'
 import { startCall } from '../../admin/admin-call.ts'
 import { CallAbort } from '../../common/abort.ts'

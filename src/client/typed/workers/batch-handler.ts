@@ -1,6 +1,6 @@
 // Makes one call of the handler of `topic.consumeBatches()`: decodes its records, and leaves out the erased ones. If a record cannot be
 // decoded, the batch ends before it. That record then fails alone in the next call, and takes no other record with it.
-import { andThen, type MaybeAsync } from '../../../base/async/maybe-async.ts'
+import { andThen, type MaybeAsync } from '../../../base/async/promises.ts'
 import type { ConsumerRecord } from '../../common/records.ts'
 import type { WorkerHandlerContext } from '../../groups/run-options.ts'
 import type { WorkerTransaction } from '../../transactions/transaction.ts'

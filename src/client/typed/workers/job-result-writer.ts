@@ -1,6 +1,6 @@
 // Stores the progress that a job's handler reports, and the result that it returns, in the worker's results topic. The result is stored
 // before the job is accepted, so that a job that has succeeded has its result (ADR 91).
-import { mayBeUnawaited } from '../../../base/async/maybe-async.ts'
+import { mayBeUnawaited } from '../../../base/async/promises.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import { ID_HEADER, JOB_HEADER, JOB_ID_HEADER } from '../../../model/keys.ts'
 import { SEND_ID_HEADER } from '../../../model/queues/jobs.ts'

@@ -1,7 +1,7 @@
 // Adapts a typed handler and its callbacks to a queue consumer, which knows only raw records. A `Deliver` function decodes one record and
 // calls the handler. Its `raw` is the record as fetched, and `source` is the same object unless the record is a *replay*: a dead letter
 // that was sent back for another try. Then `source` describes the original.
-import { isPromiseLike } from '../../../base/async/maybe-async.ts'
+import { isPromiseLike } from '../../../base/async/promises.ts'
 import type { Timer } from '../../../base/clock.ts'
 import { retryDelayMs } from '../../cluster/retry.ts'
 import type { ConsumerRecord } from '../../common/records.ts'

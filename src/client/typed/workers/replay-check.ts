@@ -1,7 +1,7 @@
 // Keeps erased records from a worker's handler. An erasure hides a key's records in their own topic, but a worker can still meet copies of
 // them: replayed dead letters, and records that wait in its memory for a retry. So the worker asks the brokers whether such a record has
 // been erased. It asks before each attempt, because the erasure may come between two attempts.
-import type { MaybeAsync } from '../../../base/async/maybe-async.ts'
+import type { MaybeAsync } from '../../../base/async/promises.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import { parseCopySources } from '../../../model/queues/dead-letter-format.ts'
 import { Call } from '../../cluster/call.ts'

@@ -3,7 +3,7 @@
 //
 // A worker also reads replayed dead letters from its retry topic. In this file, `raw` is the record as it was read, and `source` is the
 // record as it was first consumed. The two are the same object unless the record is such a replay.
-import { andThen, isPromiseLike, type MaybeAsync } from '../../../base/async/maybe-async.ts'
+import { andThen, isPromiseLike, type MaybeAsync } from '../../../base/async/promises.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../../model/ids.ts'
 import { ID_HEADER } from '../../../model/keys.ts'

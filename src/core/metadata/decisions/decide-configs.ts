@@ -3,7 +3,7 @@
 // and its `configs` also have the defaults.
 //
 // A config can change partitions, as `min.insync.replicas` does. The records of those changes are in the same metadata batch (ADR 13).
-import { printableLine } from '../../../base/printable.ts'
+import { printableLine } from '../../../base/display.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { checkGroupId } from '../../../model/group-names.ts'
 import type { BrokerEpoch, NodeId, TopicName } from '../../../model/ids.ts'

@@ -4,8 +4,7 @@
 // begins with a *survey*, in which the replicas describe their logs. The first request returns a plan: the replica to elect, and what each
 // other replica would lose. The second carries out the plan that the operator has accepted, unless the loss has grown meanwhile.
 
-import { plural } from '../../../base/number-text.ts'
-import { withOptions } from '../../../base/printable.ts'
+import { plural, withOptions } from '../../../base/display.ts'
 import { type ErrorName, VltavaError } from '../../../model/errors.ts'
 import {
   type LeaderEpoch,

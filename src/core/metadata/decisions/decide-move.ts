@@ -10,7 +10,7 @@
 // A synchronous replica is one that is no observer. A cordoned broker gets no new replicas. Auto-join is how the active controller gives a
 // new controller a vote without an operator. `observerId` is the id of the active controller itself.
 
-import { operand } from '../../../base/printable.ts'
+import { operand } from '../../../base/display.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId, TopicPartition } from '../../../model/ids.ts'
 import { STANDBYS_MAX, VOTERS_MAX } from '../../../model/limits.ts'

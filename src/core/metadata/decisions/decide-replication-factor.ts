@@ -5,8 +5,8 @@
 // A step only starts ordinary reassignments, called moves here, so it is as safe as they are (ADR 17). It depends only on the metadata and
 // on heartbeats, so any active controller can take the next step.
 
+import { operand } from '../../../base/display.ts'
 import { valuesWhere } from '../../../base/layered-map.ts'
-import { operand } from '../../../base/printable.ts'
 import type { DiskRoom } from '../../../model/disk-space.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Tally } from '../../../model/even-shares.ts'

@@ -7,7 +7,7 @@
 // A restored topic is either *downloaded* to the disks of its replicas, or *left in place*: brokers then read its records from the object
 // store. `downloadWhatFits` decides which topics fit on the disks.
 import { unreachable } from '../../../base/assert.ts'
-import { groupBy } from '../../../base/group-by.ts'
+import { groupBy } from '../../../base/collections.ts'
 import { aclKey } from '../../../model/acls.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Shares } from '../../../model/even-shares.ts'

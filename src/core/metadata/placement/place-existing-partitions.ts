@@ -3,7 +3,7 @@
 // A move takes the whole cluster from its former nodes to the targets, which are usually in another region (ADR 116). A synchronous replica
 // is one that is no observer, and a cordoned broker is one that gets no new replicas.
 
-import { operand } from '../../../base/printable.ts'
+import { operand } from '../../../base/display.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { choose, evenOut, Tally } from '../../../model/even-shares.ts'
 import type { NodeId } from '../../../model/ids.ts'

@@ -1,7 +1,7 @@
 // The types of the values of topic configs and group configs, and how they are parsed. Whatever Kafka accepts is accepted, because a tool
 // that copies a topic gives up on the whole topic if one value is refused.
 import { unreachable } from '../../../base/assert.ts'
-import { splitList } from '../../../base/text-list.ts'
+import { splitList } from '../../../base/parsing.ts'
 
 export interface SettingBase {
   readonly doc: string

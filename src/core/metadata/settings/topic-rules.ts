@@ -1,7 +1,7 @@
 // Every rule about combinations and changes of topic configs, and the operations that a key index rules out. Each returns its refusal
 // instead of throwing it, so that `vltava apply` can report it before it changes anything. The controller, restores and `vltava apply` all
 // ask `topicRefusals`, so a new rule about configs is one entry of RULES.
-import { operand } from '../../../base/printable.ts'
+import { operand } from '../../../base/display.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../../model/group-names.ts'
 import { isKeyCheckRunning, type KeyCheck } from '../../../model/key-check.ts'

@@ -1,7 +1,7 @@
 // The TCP listener for Kafka's clients, with or without TLS. It turns each connection into a stream of size-prefixed frames.
 import { createServer, type Socket } from 'node:net'
 import type { Clock } from '../../../base/clock.ts'
-import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
+import { RateLimitedLog } from '../../../base/log.ts'
 import { CLOSE_TIMEOUT_MS, KEEPALIVE_TIMEOUT_MS } from '../../../model/limits.ts'
 import { setImmediate } from '../../platform/node/node-clock.ts'
 import type { FrameHandlers, FrameListenerFactory, FrameListenOptions, FrameStream } from '../frame-stream.ts'

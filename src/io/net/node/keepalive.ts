@@ -1,4 +1,4 @@
-import { setTimerAfterIo } from '../../../base/async/timer-after-io.ts'
+import { setTimerAfterIo } from '../../../base/async/deadlines.ts'
 import type { Clock, Timer } from '../../../base/clock.ts'
 import {
   KEEPALIVE_INTERVAL_MS,

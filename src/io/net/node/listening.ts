@@ -2,8 +2,7 @@
 // binding of a port.
 import type { AddressInfo, Server, Socket } from 'node:net'
 import type { Clock } from '../../../base/clock.ts'
-import type { Log } from '../../../base/log.ts'
-import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
+import { type Log, RateLimitedLog } from '../../../base/log.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { CONNECTIONS_MAX } from '../../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../../model/memory-budgets.ts'

@@ -1,6 +1,6 @@
 // Limits request memory across all connections, like Kafka's queued.max.request.bytes. While any memory is free, a request of any
 // size is admitted. Once it is exhausted, client sockets are paused.
-import { setTimerAfterIo } from '../../../base/async/timer-after-io.ts'
+import { setTimerAfterIo } from '../../../base/async/deadlines.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { KEEPALIVE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../../model/limits.ts'
 import type { MemoryUse } from '../../../model/memory-budgets.ts'

@@ -6,11 +6,9 @@ import { networkInterfaces } from 'node:os'
 import type { Duplex } from 'node:stream'
 import { TLSSocket } from 'node:tls'
 import type { WebSocket, WebSocketServer } from 'ws'
-import { type Deferred, deferred } from '../../../base/async/deferred.ts'
-import { andThen } from '../../../base/async/maybe-async.ts'
+import { andThen, type Deferred, deferred } from '../../../base/async/promises.ts'
 import type { Clock } from '../../../base/clock.ts'
-import type { Log } from '../../../base/log.ts'
-import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
+import { type Log, RateLimitedLog } from '../../../base/log.ts'
 import { GeneratedCodecs } from '../../../formats/protocol/wire/generated-codecs.ts'
 import {
   CLOSE_TIMEOUT_MS,

@@ -5,7 +5,7 @@
 //
 // A restore writes its pin and then looks for the deletion mark. A deletion writes the mark and then lists the pins. So at least
 // one of them sees the other, without conditional writes.
-import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../../base/async/concurrency.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { ClusterId } from '../../../model/ids.ts'

@@ -1,6 +1,6 @@
 // What a cluster stores beside its backups, so that a restore can repeat the erasures that came after its backup: a journal of the
 // erasures, and the origins of restored topics.
-import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../../base/async/concurrency.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { Random } from '../../../base/random.ts'
 import { VltavaError } from '../../../model/errors.ts'

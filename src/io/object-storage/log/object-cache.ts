@@ -3,8 +3,7 @@
 //
 // Cached values and loads in flight share one memory budget, and a load that does not fit waits in a queue. A load cannot be cancelled. It
 // fills the cache even if the consumer's fetch has timed out, so that consumers advance with a slow store (OBJ-14).
-import { deferred } from '../../../base/async/deferred.ts'
-import { andThen } from '../../../base/async/maybe-async.ts'
+import { andThen, deferred } from '../../../base/async/promises.ts'
 import type { Clock } from '../../../base/clock.ts'
 import {
   blockPosition,

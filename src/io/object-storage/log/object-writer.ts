@@ -5,7 +5,7 @@
 // shares all unchanged subtrees with the old root, which stays valid for readers and backups.
 
 import { assert } from '../../../base/assert.ts'
-import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../../base/async/concurrency.ts'
 import { concatBytes, totalBytes } from '../../../base/bytes.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'

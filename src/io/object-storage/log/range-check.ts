@@ -1,7 +1,7 @@
 // Finds the missing and corrupt objects of a range, which is a partition's log in the object store: a tree of manifests with data objects
 // as its leaves. The check bypasses the cache, which would hide a loss. Any other error is thrown: a store that is down, or that denies a
 // request, says nothing about an object.
-import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../../base/async/concurrency.ts'
 import { type ManifestEntry, type ManifestReference, rootOf } from '../../../core/object-storage/manifest.ts'
 import { damagedObjectError } from '../../../core/object-storage/object-encoding.ts'
 import { VltavaError } from '../../../model/errors.ts'

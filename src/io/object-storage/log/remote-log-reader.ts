@@ -2,7 +2,7 @@
 // object is divided into checksummed blocks, and one GET fetches a chunk of consecutive blocks.
 // A broker has one reader, so all its partitions share one cache. A failure is REMOTE_STORAGE_UNAVAILABLE or REMOTE_OBJECT_DAMAGED, and
 // never an empty result. Failures are not cached, so callers must back off.
-import { andThen } from '../../../base/async/maybe-async.ts'
+import { andThen } from '../../../base/async/promises.ts'
 import { totalBytes } from '../../../base/bytes.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'

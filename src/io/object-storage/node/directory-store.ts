@@ -17,7 +17,7 @@ import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Bytes } from '../../../base/bytes.ts'
 import type { Clock } from '../../../base/clock.ts'
-import { messageWithCauses } from '../../../base/error-causes.ts'
+import { messageWithCauses } from '../../../base/errors.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { retryWhileBusy } from '../../storage/files/node-busy-files.ts'
 import {

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Worker } from 'node:worker_threads'
-import { type Deferred, deferred } from '../../../base/async/deferred.ts'
+import { type Deferred, deferred } from '../../../base/async/promises.ts'
 import type { Clock, Timer } from '../../../base/clock.ts'
 import type { BodyChecksum } from '../store/object-store.ts'
 

@@ -3,8 +3,8 @@
 import { createReadStream } from 'node:fs'
 import { buffer } from 'node:stream/consumers'
 import type { Clock } from '../../../base/clock.ts'
-import { messageWithCauses } from '../../../base/error-causes.ts'
-import { decodeText } from '../../../base/text-encoding.ts'
+import { messageWithCauses } from '../../../base/errors.ts'
+import { decodeText } from '../../../base/unicode.ts'
 import type { StoreAccess } from '../../../core/metadata/settings/current-settings.ts'
 import { VltavaError } from '../../../model/errors.ts'
 

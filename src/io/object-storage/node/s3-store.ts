@@ -3,9 +3,9 @@
 
 import type { Agent as HttpAgent } from 'node:http'
 import { Agent as HttpsAgent } from 'node:https'
-import { InterruptibleSleep } from '../../../base/async/interruptible-sleep.ts'
+import { InterruptibleSleep } from '../../../base/async/waiting.ts'
 import type { Bytes } from '../../../base/bytes.ts'
-import { messageWithCauses } from '../../../base/error-causes.ts'
+import { messageWithCauses } from '../../../base/errors.ts'
 import type { Random } from '../../../base/random.ts'
 import type { StoreAccess } from '../../../core/metadata/settings/current-settings.ts'
 import { VltavaError } from '../../../model/errors.ts'

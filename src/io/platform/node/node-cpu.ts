@@ -9,6 +9,7 @@
 import type { Gunzip } from 'node:zlib'
 import {
   type BackgroundCompressors,
+  type ChecksumsAndCodecs,
   type Codec,
   CodecError,
   type CodecName,
@@ -16,8 +17,7 @@ import {
   createLazyCodecCache,
   EMPTY_STREAMS_MAX,
   unreadableByJavaError,
-} from '../../../base/codec.ts'
-import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
+} from '../../../base/cpu.ts'
 import { crc32c as crc32cByTable } from '../../../base/crc32c.ts'
 import { createPortableCodec } from '../../../formats/compression/portable-codecs.ts'
 import { createStrictCodec } from '../../../formats/compression/strict-codecs.ts'

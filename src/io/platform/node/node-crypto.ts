@@ -1,6 +1,5 @@
 // Random numbers, MACs, digests and password hashing on node:crypto.
-import type { Mac } from '../../../base/cpu.ts'
-import { HASH_BYTES, type Hashing } from '../../../base/hashing.ts'
+import { HASH_BYTES, type Hashing, type Mac } from '../../../base/cpu.ts'
 import { type Random, randomFrom } from '../../../base/random.ts'
 import { nodeCrypto, nodeUtil } from './node-modules.ts'
 

@@ -1,6 +1,6 @@
 // Loads compression codecs with `import()`, so that bundlers put them into chunks that a page downloads only if it needs them.
 import { assert } from '../../../base/assert.ts'
-import type { Codec, CodecName } from '../../../base/codec.ts'
+import type { Codec, CodecName } from '../../../base/cpu.ts'
 
 interface CodecLoader {
   /** Returns null if the codec is loaded. A failure is not cached, so the next call tries again. */

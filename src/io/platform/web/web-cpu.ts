@@ -1,6 +1,11 @@
 // Checksums and all codecs for browsers and Bun, for a client that loads none on demand.
-import { type Codec, type CodecName, type Compress, createLazyCodecCache } from '../../../base/codec.ts'
-import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
+import {
+  type ChecksumsAndCodecs,
+  type Codec,
+  type CodecName,
+  type Compress,
+  createLazyCodecCache,
+} from '../../../base/cpu.ts'
 import { createPortableCodec } from '../../../formats/compression/portable-codecs.ts'
 import { createGzipCodec } from './web-gzip.ts'
 import { createWebChecksums } from './web-platform.ts'

@@ -1,7 +1,7 @@
 // gzip for browsers and Bun. DecompressionStream is not used: it is asynchronous and rejects multi-member gzip.
 import { Gunzip, gzipSync } from 'fflate/browser'
 import { concatBytes } from '../../../base/bytes.ts'
-import { type Codec, CodecError, isCodecError } from '../../../base/codec.ts'
+import { type Codec, CodecError, isCodecError } from '../../../base/cpu.ts'
 
 /** fflate has no output limit, so it gets small chunks: at gzip's maximum ratio (1,032:1), one chunk expands to 4 MiB. */
 const GZIP_CHUNK_BYTES = 4096

@@ -1,9 +1,8 @@
 // The clock, random numbers, hashing and checksums of browsers and Bun. Their globals are declared here, because the package compiles with
 // Node's types.
 import { type Clock, clampTimerDelayMs } from '../../../base/clock.ts'
-import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
+import { type ChecksumsAndCodecs, HASH_BYTES, type Hashing } from '../../../base/cpu.ts'
 import { crc32c } from '../../../base/crc32c.ts'
-import { HASH_BYTES, type Hashing } from '../../../base/hashing.ts'
 import { type Random, randomBelow } from '../../../base/random.ts'
 
 declare const performance: { now(): number }

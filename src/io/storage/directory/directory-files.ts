@@ -4,8 +4,8 @@
 // - `broker-epoch`, the epoch of the broker's last registration.
 // - Three checkpoints with one offset for each log: `recovery-points`, `high-watermarks` and `log-start-offsets`.
 import { assert } from '../../../base/assert.ts'
-import { type Deferred, deferred } from '../../../base/async/deferred.ts'
-import { SerialExecutor } from '../../../base/async/serial-executor.ts'
+import { SerialExecutor } from '../../../base/async/concurrency.ts'
+import { type Deferred, deferred } from '../../../base/async/promises.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { Log } from '../../../base/log.ts'
 import { type Random, randomId } from '../../../base/random.ts'

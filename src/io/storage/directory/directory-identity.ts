@@ -4,7 +4,7 @@
 // - `superseded` says that a recovered cluster has refused this directory's history.
 // - `applied-metadata` says how far the node has followed the metadata log.
 
-import { WakeTimer } from '../../../base/async/wake-timer.ts'
+import { WakeTimer } from '../../../base/async/deadlines.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'
 import type { Process } from '../../../base/process.ts'

@@ -14,11 +14,10 @@
 //   The kernel ends a hold when its process dies (lock-owner.ts). This proves nothing about another machine.
 // - The probe. The starter creates `lock.probe-<id>`, which a running owner removes. The owner may write only for a few seconds after each
 //   check for probes (its lease), so an owner that ignores a probe for longer has stopped writing (LockLease).
-import type { Clock, Timer } from '../../../base/clock.ts'
+import { type Clock, type Timer, untilNextTickMs } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'
 import type { Process } from '../../../base/process.ts'
 import { type Random, randomId } from '../../../base/random.ts'
-import { untilNextTickMs } from '../../../base/ticks.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { FileDependencies } from '../files/atomic-file.ts'
 import {

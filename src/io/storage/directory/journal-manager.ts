@@ -4,7 +4,7 @@
 //   - Creation: write the file under a temporary name, rename it, record it in meta.json, and only then add entries.
 //   - Recovery: replay and fsync the entries, flag the logs that corruption may affect, and only then empty the journal.
 //   - Removal, for another size or none: take it out of meta.json, then delete the empty file.
-import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../../base/async/concurrency.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { Log } from '../../../base/log.ts'

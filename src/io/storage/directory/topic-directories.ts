@@ -2,9 +2,8 @@
 // that were set aside for the operator, and saved tails (records that a follower copied before it truncated them). Entries with other names
 // are never touched.
 import { assert } from '../../../base/assert.ts'
-import { type Deferred, deferred } from '../../../base/async/deferred.ts'
-import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
-import type { SerialExecutor } from '../../../base/async/serial-executor.ts'
+import { forEachConcurrently, type SerialExecutor } from '../../../base/async/concurrency.ts'
+import { type Deferred, deferred } from '../../../base/async/promises.ts'
 import type { Log } from '../../../base/log.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import {

@@ -1,10 +1,9 @@
 // The health of a data directory's disk, which can fail in three ways. It is *failed* for good after an I/O error (StorageFailure), *full*
 // until space is freed (DiskSpaceMonitor), or *slow* (DiskMeter).
 
-import type { Clock, Timer } from '../../../base/clock.ts'
+import { type Clock, type Timer, untilNextTickMs } from '../../../base/clock.ts'
+import { fixedByteSize } from '../../../base/display.ts'
 import type { Log } from '../../../base/log.ts'
-import { fixedByteSize } from '../../../base/number-text.ts'
-import { untilNextTickMs } from '../../../base/ticks.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import {
   type DiskSpace,

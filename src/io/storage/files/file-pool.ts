@@ -3,7 +3,7 @@
 //
 // A file is fsynced before it loses its descriptor, because the kernel reports a failed writeback only to descriptors that were
 // open at the time (STO-12). So a file without a descriptor has nothing to sync.
-import { type Deferred, deferred } from '../../../base/async/deferred.ts'
+import { type Deferred, deferred } from '../../../base/async/promises.ts'
 import type { Log } from '../../../base/log.ts'
 import { isOutOfDescriptors, type OpenMode, posixError } from './file-system.ts'
 import type { FsyncGuardedFileHandle, FsyncGuardedFileSystem } from './fsync-guarded-file-system.ts'

@@ -4,7 +4,7 @@
 // number.
 import { isZero, viewOf } from '../../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import { messageWithCauses } from '../../../base/error-causes.ts'
+import { messageWithCauses } from '../../../base/errors.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset, PartitionKey } from '../../../model/ids.ts'
 import {

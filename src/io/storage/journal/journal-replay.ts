@@ -6,7 +6,7 @@
 // was never flushed, and the journal ends before it. Invalid sectors are corruption if a later round says that they were synced, or if none
 // of them is stale and a whole round follows.
 
-import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../../base/async/concurrency.ts'
 import { concatBytes } from '../../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { Offset, PartitionKey } from '../../../model/ids.ts'

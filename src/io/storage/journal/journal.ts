@@ -12,8 +12,8 @@
 // Freed sectors still hold records that may be deleted or erased later. A busy journal overwrites them by itself. A journal that reaches
 // its checkpoint interval, or closes, wipes them with zeros.
 
-import { type Deferred, deferred } from '../../../base/async/deferred.ts'
-import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../../base/async/concurrency.ts'
+import { type Deferred, deferred } from '../../../base/async/promises.ts'
 import type { Clock, Timer } from '../../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { Log } from '../../../base/log.ts'

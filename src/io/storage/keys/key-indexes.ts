@@ -9,9 +9,9 @@
 // A truncation can come at any `await`, so each step checks that its result still belongs to the index, whose `revision` rises whenever it
 // withdraws entries. *Queued* appends are those that the log has accepted, but not written yet.
 import { AssertionError } from '../../../base/assert.ts'
-import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import { forEachConcurrently } from '../../../base/async/concurrency.ts'
 import { NEVER, type TaskLoop, type TaskScope } from '../../../base/async/task-scope.ts'
-import { ThresholdWaiters } from '../../../base/async/threshold-waiters.ts'
+import { ThresholdWaiters } from '../../../base/async/waiting.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'
 import type { Random } from '../../../base/random.ts'

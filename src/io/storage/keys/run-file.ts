@@ -5,7 +5,7 @@
 // The file has a header block, and then blocks of entries, with a checksum each. Each entry is a few 32-bit words. The header has fences:
 // samples of the sorted hashes, which tell a search where to begin. A Bloom filter in memory spares most lookups the read. Every block that
 // is read is verified, so damage is an error and never a missing entry (KEY-10).
-import { type Deferred, deferred } from '../../../base/async/deferred.ts'
+import { type Deferred, deferred } from '../../../base/async/promises.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { Random } from '../../../base/random.ts'
 import {

@@ -4,7 +4,7 @@
 // A record reaches the disk in one of two ways. A journaled record is durable once the journal is fsynced, and is written back to its
 // segment later. A record that bypasses the journal is durable once its segment is fsynced. Below the flushed offset, all records are
 // durable in one of the two places. Below the recovery point, all are durable in the segments.
-import { type Deferred, deferred } from '../../../base/async/deferred.ts'
+import { type Deferred, deferred } from '../../../base/async/promises.ts'
 import type { Timer } from '../../../base/clock.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { LogContext } from './log-context.ts'

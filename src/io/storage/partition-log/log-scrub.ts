@@ -1,6 +1,6 @@
 // Periodically verifies every log in full, throttled, to find corruption while other replicas can still repair it rather than
 // when a consumer reads the records (STO-10).
-import { InterruptibleSleep } from '../../../base/async/interruptible-sleep.ts'
+import { InterruptibleSleep } from '../../../base/async/waiting.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'
 import type { TopicPartition } from '../../../model/ids.ts'

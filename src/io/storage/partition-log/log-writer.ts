@@ -12,9 +12,9 @@
 // *fence* to the journal, which voids its earlier entries.
 
 import { AssertionError, assert } from '../../../base/assert.ts'
-import { type Deferred, deferred } from '../../../base/async/deferred.ts'
+import { type Deferred, deferred } from '../../../base/async/promises.ts'
 import { concatBytes } from '../../../base/bytes.ts'
-import { agingTimeMs } from '../../../base/time-skips.ts'
+import { agingTimeMs } from '../../../base/clock.ts'
 import { isError } from '../../../base/type-checks.ts'
 import type { EpochEntry } from '../../../core/log/epoch-history.ts'
 import { segmentRollBytes, segmentRollMs } from '../../../core/log/retention.ts'

@@ -2,8 +2,8 @@
 // deletes or replaces them, and it knows nothing of producers, leader epochs or checkpoints. Callers serialize changes through the
 // LogWriter's queue; only `writeBack` may be called at any time.
 import { assert } from '../../../base/assert.ts'
-import { deferred } from '../../../base/async/deferred.ts'
-import { countWhile } from '../../../base/count-while.ts'
+import { deferred } from '../../../base/async/promises.ts'
+import { countWhile } from '../../../base/collections.ts'
 import { wholeLogStart } from '../../../core/log/remote-part.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'

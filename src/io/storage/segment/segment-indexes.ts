@@ -2,7 +2,7 @@
 // the log file, and the time index from a timestamp to an offset.
 import { assert } from '../../../base/assert.ts'
 import { equalBytes, viewOf } from '../../../base/bytes.ts'
-import { countWhile } from '../../../base/count-while.ts'
+import { countWhile } from '../../../base/collections.ts'
 import { crc32c } from '../../../base/crc32c.ts'
 import type { Offset } from '../../../model/ids.ts'
 

@@ -2,7 +2,7 @@
 // the operations on them. SegmentCache and IndexBudget limit the open segments of a data directory and the memory of their indexes.
 
 import { AssertionError } from '../../../base/assert.ts'
-import { type Deferred, deferred } from '../../../base/async/deferred.ts'
+import { type Deferred, deferred } from '../../../base/async/promises.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { Log } from '../../../base/log.ts'
 import type { Offset } from '../../../model/ids.ts'
@@ -10,8 +10,7 @@ import { BATCH_ABSOLUTE_MAX_BYTES } from '../../../model/limits.ts'
 import { type FileOwner, SegmentRemovedError } from '../files/file-pool.ts'
 import { removeIfPresent } from '../files/file-system.ts'
 import { scanBatches } from './batch-scan.ts'
-import type { OpenSegmentContext } from './open-segment.ts'
-import { OpenSegment, type SegmentView } from './open-segment.ts'
+import { OpenSegment, type OpenSegmentContext, type SegmentView } from './open-segment.ts'
 import { removeIndexFiles, type SegmentFilePaths, segmentFiles } from './segment-files.ts'
 import { type OffsetPosition, UNKNOWN_MAX_TIMESTAMP } from './segment-indexes.ts'
 

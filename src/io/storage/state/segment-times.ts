@@ -4,7 +4,7 @@
 // An entry of the file names its offsets and the leader epoch of the last one, which identify the same batches on every replica. So an entry
 // never becomes wrong, and nothing has to update the file: after a truncation or a compaction, the entry merely matches no segment. A repair
 // may bring back records that this replica had compacted away, and a lookup may pass over those.
-import { countWhile } from '../../../base/count-while.ts'
+import { countWhile } from '../../../base/collections.ts'
 import type { ReadonlyEpochHistory } from '../../../core/log/epoch-history.ts'
 import type { LeaderEpoch, Offset } from '../../../model/ids.ts'
 import type { AtomicFile } from '../files/atomic-file.ts'

@@ -1,7 +1,7 @@
 // A virtual cluster with a store, and a reader of its backups that is independent of a restore. Node 1 runs the backups.
 
 import { expect, onTestFinished } from 'vitest'
-import { deferred } from '../../../../src/base/async/deferred.ts'
+import { deferred } from '../../../../src/base/async/promises.ts'
 import { AbortedBatches } from '../../../../src/core/log/aborted-transactions.ts'
 import { TransactionScan } from '../../../../src/core/log/transaction-state.ts'
 import { partitionDirectory } from '../../../../src/core/object-storage/object-names.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../../src/base/async/deferred.ts'
+import { deferred } from '../../../../src/base/async/promises.ts'
 import { lines } from '../../../support/stage.ts'
 import { backedUpValues, delayLink, startHeldBackup, startWithTransactions, transfer } from './backups.ts'
 

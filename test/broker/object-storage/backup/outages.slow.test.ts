@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../../src/base/async/deferred.ts'
+import { deferred } from '../../../../src/base/async/promises.ts'
 import { OFFSETS_TOPIC } from '../../../../src/model/group-names.ts'
 import { TRANSACTIONS_TOPIC } from '../../../../src/model/topic-name.ts'
 import { lines, type Stage } from '../../../support/stage.ts'

@@ -1,6 +1,6 @@
 // The races and limits that whole clusters rarely reach. test/scenarios/history/ has the rest.
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../../src/base/async/deferred.ts'
+import { deferred } from '../../../../src/base/async/promises.ts'
 import { TaskScope } from '../../../../src/base/async/task-scope.ts'
 import { silentLog } from '../../../../src/base/log.ts'
 import { seededRandom } from '../../../../src/base/random.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../../src/base/async/deferred.ts'
+import { deferred } from '../../../../src/base/async/promises.ts'
 import { OFFSETS_TOPIC } from '../../../../src/model/group-names.ts'
 import { holdTransaction } from '../../../client/admin/held-transaction.ts'
 import {

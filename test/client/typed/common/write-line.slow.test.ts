@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../../src/base/async/deferred.ts'
+import { deferred } from '../../../../src/base/async/promises.ts'
 import { seededRandom } from '../../../../src/base/random.ts'
 import { append } from '../../../../src/formats/protocol/keys.ts'
 import { partitionForKey } from '../../../../src/formats/record/key-partition.ts'

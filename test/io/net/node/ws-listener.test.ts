@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { WebSocket } from 'ws'
-import { deferred } from '../../../../src/base/async/deferred.ts'
+import { deferred } from '../../../../src/base/async/promises.ts'
 import type { ListenerSettings } from '../../../../src/io/net/node/listening.ts'
 import { WS_OPTIONS } from '../../../../src/io/net/node/ws-channel.ts'
 import { WsListenerFactory } from '../../../../src/io/net/node/ws-listener.ts'

@@ -1,6 +1,6 @@
 // An in-memory disk whose operations a test holds back, lets go and makes fail, one by one.
 
-import { type Deferred, deferred } from '../../../../src/base/async/deferred.ts'
+import { type Deferred, deferred } from '../../../../src/base/async/promises.ts'
 import type {
   FileOperation,
   FileOperationKind,

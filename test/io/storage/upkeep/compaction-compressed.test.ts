@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
 import { concatBytes } from '../../../../src/base/bytes.ts'
-import type { Compress } from '../../../../src/base/codec.ts'
+import type { Compress } from '../../../../src/base/cpu.ts'
 import { compressBatch } from '../../../../src/formats/record/batch-compression.ts'
 import { compressionOf, HEADER_BYTES } from '../../../../src/formats/record/batch-format.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'

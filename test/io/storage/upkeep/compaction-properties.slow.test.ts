@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../../src/base/async/deferred.ts'
+import { deferred } from '../../../../src/base/async/promises.ts'
 import { seededRandom } from '../../../../src/base/random.ts'
 import { randomPowerLoss } from '../../../../src/io/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../../src/io/storage/partition-log/partition-log.ts'

@@ -1,8 +1,11 @@
-// Formats an error with its causes. The outer message is often vague: `fetch failed` hides ECONNREFUSED or a certificate error.
+// Helpers for errors of any class: they format an error with its causes, and let `instanceof` work between copies of the package.
 
 const CAUSES_MAX = 8
 
-/** The error message, followed by any causes that it does not already quote. */
+/**
+ * The error message, followed by any causes that it does not already quote. The outer message is often vague: `fetch failed` hides
+ * ECONNREFUSED or a certificate error.
+ */
 export function messageWithCauses(thrown: unknown): string {
   let text = isErrorLike(thrown) ? thrown.message : safeString(thrown)
   for (const cause of causesOf(thrown)) {
@@ -57,4 +60,19 @@ function isErrorLike(value: unknown): value is Error {
 /** Converts a thrown value to a string, without an object's properties, which can contain credentials. */
 function safeString(value: unknown): string {
   return typeof value === 'object' && value !== null ? Object.prototype.toString.call(value) : String(value)
+}
+
+/**
+ * Makes `instanceof` recognize the errors of another copy of the package, such as Next.js loads for each route. Subclasses keep the
+ * ordinary check.
+ * @param key names a registered symbol. Releases share it, so it never changes.
+ */
+export function brandErrorClass(errorClass: { readonly prototype: Error }, key: string): void {
+  const brand = Symbol.for(key)
+  Object.defineProperty(errorClass.prototype, brand, { value: true })
+  Object.defineProperty(errorClass, Symbol.hasInstance, {
+    value(this: unknown, value: unknown): boolean {
+      return this === errorClass ? brand in Object(value) : Object[Symbol.hasInstance].call(this, value)
+    },
+  })
 }

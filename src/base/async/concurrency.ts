@@ -1,4 +1,38 @@
-import { deferred } from './deferred.ts'
+// Limits how much asynchronous work runs at once: a few items of a list, one task of a queue, or one run that all callers share.
+import { deferred } from './promises.ts'
+
+/**
+ * Runs `work` for each item, at most `concurrency` at a time. After a failure it starts no more, waits for those in flight, and
+ * rejects with the first error.
+ */
+export async function forEachConcurrently<T>(
+  items: readonly T[],
+  concurrency: number,
+  work: (item: T) => Promise<void>,
+): Promise<void> {
+  const errors: unknown[] = []
+  let next = 0
+  const runWorker = async (): Promise<void> => {
+    while (next < items.length && errors.length === 0) {
+      try {
+        await work(items[next++]!)
+      } catch (error) {
+        errors.push(error)
+      }
+    }
+  }
+  await Promise.all(Array.from({ length: concurrency }, runWorker))
+  if (errors.length > 0) throw errors[0]
+}
+
+/** Wraps `run`, so that a call during a run gets the result of that run instead of starting another. */
+export function sharedWhileRunning<T>(run: () => Promise<T>): () => Promise<T> {
+  let running: Promise<T> | null = null
+  return () =>
+    (running ??= run().finally(() => {
+      running = null
+    }))
+}
 
 export class ExecutorFullError extends Error {
   override readonly name = 'ExecutorFullError'

@@ -1,3 +1,29 @@
+// What JavaScript's own collections lack: grouping, binary search, and a queue whose values can leave at any place.
+
+/** As `Map.groupBy`, which Node 20 lacks. The groups and their items keep their order. */
+export function groupBy<T, Key>(items: Iterable<T>, keyOf: (item: T) => Key): Map<Key, T[]> {
+  const groups = new Map<Key, T[]>()
+  for (const item of items) {
+    const key = keyOf(item)
+    const group = groups.get(key)
+    if (group === undefined) groups.set(key, [item])
+    else group.push(item)
+  }
+  return groups
+}
+
+/** The length of the prefix for which `holds` is true, by binary search. It must be false for every later index. */
+export function countWhile(length: number, holds: (index: number) => boolean): number {
+  let low = 0
+  let high = length
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (holds(middle)) low = middle + 1
+    else high = middle
+  }
+  return low
+}
+
 /** A value's place in one LinkedQueue. The value keeps it for life, so that entering and leaving the queue allocates nothing. */
 export class QueueNode<T> {
   readonly value: T

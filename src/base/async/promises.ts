@@ -1,5 +1,22 @@
-// For steps that may be async but mostly are not, such as codecs and cached reads. A promise for each would double the cost of a record.
+// Helpers for promises, and for values that are only sometimes promises. Synchronous state machines must not import this directory.
 
+export interface Deferred<T> {
+  readonly promise: Promise<T>
+  readonly resolve: (value: T) => void
+  readonly reject: (error: unknown) => void
+}
+
+export function deferred<T>(): Deferred<T> {
+  let resolve!: (value: T) => void
+  let reject!: (error: unknown) => void
+  const promise = new Promise<T>((onResolve, onReject) => {
+    resolve = onResolve
+    reject = onReject
+  })
+  return { promise, resolve, reject }
+}
+
+/** For steps that may be async but mostly are not, such as codecs and cached reads. A promise for each would double the cost of a record. */
 export type MaybeAsync<T> = T | PromiseLike<T>
 
 export function isPromiseLike<T>(value: MaybeAsync<T>): value is PromiseLike<T> {
