@@ -1,7 +1,7 @@
 // The steps that every client goes through. The native client judges each, since many tools hide their errors.
 import assert from 'node:assert/strict'
 import { until } from '../../benchmarks/until.ts'
-import { listGroupsApi } from '../../src/formats/kafka-wire/apis/group-admin.ts'
+import { listGroupsApi } from '../../src/formats/kafka-wire/apis/groups.ts'
 import {
   batchSizeOf,
   COMPRESSION_TYPES,

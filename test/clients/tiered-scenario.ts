@@ -1,6 +1,6 @@
 // A client reads transactions that are only in the object store, and goes on into the local log.
 import assert from 'node:assert/strict'
-import { listOffsetsApi } from '../../src/formats/kafka-wire/apis/log-offsets.ts'
+import { listOffsetsApi } from '../../src/formats/kafka-wire/apis/fetch.ts'
 import { KafkaSocket } from '../kafka/kafka-socket.ts'
 import type { Run } from './scenario.ts'
 import { TOPIC } from './stage.ts'

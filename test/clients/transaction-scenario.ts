@@ -1,9 +1,9 @@
 // A client writes transactions of its own. Then it reads logs that are hard for read_committed, which are written request by request.
 import assert from 'node:assert/strict'
 import { committedBatches } from '../../src/cli/kafka-client/partition-logs.ts'
-import { findCoordinatorApi } from '../../src/formats/kafka-wire/apis/classic-groups.ts'
 import { offsetCommitApi } from '../../src/formats/kafka-wire/apis/group-offsets.ts'
-import { describeTransactionsApi } from '../../src/formats/kafka-wire/apis/transaction-admin.ts'
+import { findCoordinatorApi } from '../../src/formats/kafka-wire/apis/groups.ts'
+import { describeTransactionsApi } from '../../src/formats/kafka-wire/apis/transactions.ts'
 import { cpu } from '../formats/record/batches.ts'
 import { fetch, offsetsIn } from '../kafka/data/calls.ts'
 import { KafkaSocket } from '../kafka/kafka-socket.ts'

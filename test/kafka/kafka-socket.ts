@@ -1,8 +1,8 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { type Deferred, deferred } from '../../src/base/async/promises.ts'
-import type { KafkaApi } from '../../src/formats/kafka-wire/codec/api.ts'
 import { decodeResponse, encodeRequest } from '../../src/formats/kafka-wire/codec/frame.ts'
+import type { KafkaApi } from '../../src/formats/kafka-wire/codec/schema.ts'
 import { FrameSplitter } from '../../src/io/net/node/frame-splitter.ts'
 import { parseKafkaAddress } from '../../src/model/broker-addresses.ts'
 

@@ -1,19 +1,19 @@
 // Kafka's clients and a standby in rack `far`, on virtual time.
 import { describe, expect, it } from 'vitest'
-import { findCoordinatorApi } from '../../src/formats/kafka-wire/apis/classic-groups.ts'
+import {
+  alterPartitionReassignmentsApi,
+  electLeadersApi,
+} from '../../src/formats/kafka-wire/apis/cluster-admin.ts'
 import { fetchApi } from '../../src/formats/kafka-wire/apis/fetch.ts'
+import { findCoordinatorApi } from '../../src/formats/kafka-wire/apis/groups.ts'
 import {
   apiVersionsApi,
   describeClusterApi,
   describeTopicPartitionsApi,
   metadataApi,
 } from '../../src/formats/kafka-wire/apis/metadata.ts'
-import {
-  alterPartitionReassignmentsApi,
-  electLeadersApi,
-} from '../../src/formats/kafka-wire/apis/replicas.ts'
 import { createPartitionsApi, createTopicsApi } from '../../src/formats/kafka-wire/apis/topics.ts'
-import { REDIRECT_PAUSE_MS } from '../../src/kafka/data/standby-reads.ts'
+import { REDIRECT_PAUSE_MS } from '../../src/kafka/data/fetch-partitions.ts'
 import { KafkaService } from '../../src/kafka/listener/kafka-service.ts'
 import { KAFKA_ERRORS } from '../../src/kafka/serving/kafka-errors.ts'
 import { imageOn } from '../scenarios/recovery/operator.ts'

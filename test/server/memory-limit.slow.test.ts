@@ -1,10 +1,10 @@
 // Nodes with a memory limit so small that a test reaches each budget with a few requests.
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type Client, createClient, text as textCodec } from '../../src/client/node.ts'
-import { joinGroupApi } from '../../src/formats/kafka-wire/apis/classic-groups.ts'
 import { consumerGroupHeartbeatApi } from '../../src/formats/kafka-wire/apis/consumer-groups.ts'
 import { fetchApi } from '../../src/formats/kafka-wire/apis/fetch.ts'
 import { offsetCommitApi } from '../../src/formats/kafka-wire/apis/group-offsets.ts'
+import { joinGroupApi } from '../../src/formats/kafka-wire/apis/groups.ts'
 import { metadataApi } from '../../src/formats/kafka-wire/apis/metadata.ts'
 import type { ListenerCapacity } from '../../src/io/net/node/listening.ts'
 import { KafkaConnection } from '../../src/kafka/listener/kafka-connection.ts'

@@ -2,16 +2,16 @@
 // users and quotas.
 
 import { groupBy } from '../../base/collections.ts'
-import { createAclsApi, describeAclsApi } from '../../formats/kafka-wire/apis/acls.ts'
-import { findCoordinatorApi } from '../../formats/kafka-wire/apis/classic-groups.ts'
 import { describeConfigsApi, incrementalAlterConfigsApi } from '../../formats/kafka-wire/apis/configs.ts'
-import { describeGroupsApi, listGroupsApi } from '../../formats/kafka-wire/apis/group-admin.ts'
 import { offsetCommitApi, offsetFetchApi } from '../../formats/kafka-wire/apis/group-offsets.ts'
-import { createTopicsApi } from '../../formats/kafka-wire/apis/topics.ts'
+import { describeGroupsApi, findCoordinatorApi, listGroupsApi } from '../../formats/kafka-wire/apis/groups.ts'
 import {
+  createAclsApi,
+  describeAclsApi,
   describeClientQuotasApi,
   describeUserScramCredentialsApi,
-} from '../../formats/kafka-wire/apis/users.ts'
+} from '../../formats/kafka-wire/apis/security.ts'
+import { createTopicsApi } from '../../formats/kafka-wire/apis/topics.ts'
 import { ACL_OPERATIONS, ACL_PATTERNS, ACL_PERMISSIONS, ACL_RESOURCES, type Acl } from '../../model/acls.ts'
 import { ERRORS, VltavaError } from '../../model/errors.ts'
 import { KAFKA_ACLS_AT_ONCE_MAX } from '../../model/limits.ts'

@@ -2,7 +2,7 @@
 // connections and metadata, and retries requests while leaders and coordinators move.
 import { setTimeout as delay } from 'node:timers/promises'
 import { metadataApi } from '../../formats/kafka-wire/apis/metadata.ts'
-import type { KafkaApi } from '../../formats/kafka-wire/codec/api.ts'
+import type { KafkaApi } from '../../formats/kafka-wire/codec/schema.ts'
 import { formatKafkaAddress, type KafkaAddress } from '../../model/broker-addresses.ts'
 import { ERRORS, errorNameForCode, VltavaError } from '../../model/errors.ts'
 import { type Call, KafkaConnection, type Request, type Response, type Timeouts } from './connection.ts'

@@ -3,8 +3,7 @@
 import { groupBy } from '../../base/collections.ts'
 import { type ChecksumsAndCodecs, isCodecError } from '../../base/cpu.ts'
 import type { TopicPartition } from '../../client/common/records.ts'
-import { fetchApi } from '../../formats/kafka-wire/apis/fetch.ts'
-import { listOffsetsApi } from '../../formats/kafka-wire/apis/log-offsets.ts'
+import { fetchApi, listOffsetsApi } from '../../formats/kafka-wire/apis/fetch.ts'
 import { produceApi } from '../../formats/kafka-wire/apis/produce.ts'
 import { recordBytes } from '../../formats/record/batch-compression.ts'
 import {

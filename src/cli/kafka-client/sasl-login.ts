@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { ScramClient } from '../../client/common/scram-client.ts'
 import { buildClientFirst, buildOAuthBearerMessage } from '../../core/security/sasl-messages.ts'
-import { saslAuthenticateApi, saslHandshakeApi } from '../../formats/kafka-wire/apis/sasl.ts'
+import { saslAuthenticateApi, saslHandshakeApi } from '../../formats/kafka-wire/apis/security.ts'
 import { createNodeHashing } from '../../io/platform/node/node-crypto.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { KafkaConnection } from './connection.ts'

@@ -26,7 +26,7 @@ import {
   string,
   struct,
   uuid,
-} from '../../formats/kafka-wire/codec/types.ts'
+} from '../../formats/kafka-wire/codec/schema.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ASSIGNORS } from '../../model/group-names.ts'
 import { partitionKey } from '../../model/ids.ts'

@@ -17,7 +17,7 @@ import {
   string,
   struct,
   uuid,
-} from '../../formats/kafka-wire/codec/types.ts'
+} from '../../formats/kafka-wire/codec/schema.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex, TopicId, TopicName } from '../../model/ids.ts'
 import { TRANSACTION_STATES } from '../../model/transactions.ts'

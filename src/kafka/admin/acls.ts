@@ -2,8 +2,8 @@
 // controller. These APIs also work while the authorizer is off, so that ACLs can be set up before it is enabled.
 
 import { groupBy } from '../../base/collections.ts'
-import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../formats/kafka-wire/apis/acls.ts'
-import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../formats/kafka-wire/apis/security.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import { createAcls, deleteAcls } from '../../formats/protocol/security.ts'
 import {
   ACL_OPERATIONS,
@@ -27,8 +27,13 @@ import { ACTIONS } from '../../security/acl/actions.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import type { EntryResult } from '../serving/kafka-errors.ts'
 import { entryErrors, type Policy, perRequest } from '../serving/policy.ts'
-import { describeSecurityMetadata, SUCCESS, TOO_MANY_ENTRIES, toEntryResult } from './entries.ts'
-import { controllerForwarder } from './forward.ts'
+import {
+  controllerForwarder,
+  describeSecurityMetadata,
+  SUCCESS,
+  TOO_MANY_ENTRIES,
+  toEntryResult,
+} from './entries.ts'
 
 type AclFilter = RequestOf<typeof describeAclsApi>
 type AclCreation = RequestOf<typeof createAclsApi>['creations'][number]

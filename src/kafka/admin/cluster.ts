@@ -1,19 +1,22 @@
-import { isStandbyNode } from '../../core/metadata/cluster-image.ts'
+// Serves Kafka's DescribeCluster, DescribeTopicPartitions and DescribeQuorum.
+import { findTopic, isStandbyNode } from '../../core/metadata/cluster-image.ts'
+import { describeQuorumApi } from '../../formats/kafka-wire/apis/cluster-admin.ts'
 import { describeClusterApi, describeTopicPartitionsApi } from '../../formats/kafka-wire/apis/metadata.ts'
-import { describeQuorumApi } from '../../formats/kafka-wire/apis/quorum.ts'
-import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import { describeQuorum } from '../../formats/protocol/cluster-admin.ts'
 import { KAFKA_PARTITIONS_PER_PAGE_MAX } from '../../model/limits.ts'
 import { isCoordinatorTopic } from '../../model/topic-name.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
-import { kafkaBrokers } from '../serving/brokers.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
+import {
+  ALL_OPERATIONS,
+  kafkaBrokers,
+  partitionMetadata,
+  reportedControllerId,
+} from '../serving/cluster-view.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { type Policy, type PolicyCall, perRequest, policy, splitAuthorized } from '../serving/policy.ts'
-import { reportedControllerId } from '../serving/standbys.ts'
-import { ALL_OPERATIONS, findTopic, partitionMetadata } from '../serving/topics.ts'
-import { toEntryResult } from './entries.ts'
-import { controllerForwarder } from './forward.ts'
+import { controllerForwarder, toEntryResult } from './entries.ts'
 
 const BROKER_ENDPOINT_TYPE = 1
 const METADATA_TOPIC = '__cluster_metadata'
@@ -109,7 +112,7 @@ function handleDescribeTopicPartitions({
     if (cursor !== null && name < cursor.topicName) continue
     if (partitionsLeft === 0) return { topics, nextCursor: { topicName: name, partitionIndex: 0 } }
     const topic = findTopic(image, name)
-    if (topic === null) {
+    if (topic === undefined) {
       topics.push({ name, errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION })
       continue
     }

@@ -1,17 +1,26 @@
-// Translates configs between Vltava's own (native) form and that of Kafka's admin APIs: their sources, types and "no limit" values.
+// Translates configs between Vltava's own (native) form and that of Kafka's admin APIs: their sources, types, synonyms and "no limit"
+// values. The *synonyms* of a config are the values that are set for it under any name, in order of precedence.
 import type { ConfigChange } from '../../core/metadata/decisions/decide-configs.ts'
-import type { TopicSetting } from '../../core/metadata/settings/config-values.ts'
+import {
+  CONFIG_VALUE_MAX_CHARACTERS,
+  canonicalValue,
+  type TopicSetting,
+} from '../../core/metadata/settings/config-values.ts'
 import { GROUP_CONFIGS, type GroupConfigSpec } from '../../core/metadata/settings/group-configs.ts'
 import { NODE_SETTINGS, type NodeSetting } from '../../core/metadata/settings/node-settings.ts'
-import { TOPIC_SETTINGS } from '../../core/metadata/settings/topic-configs.ts'
+import { isTopicSetting, TOPIC_SETTINGS, topicSettingOf } from '../../core/metadata/settings/topic-configs.ts'
 import {
+  defaultNamesOf,
+  defaultValuesOf,
+  effectiveDefault,
   isTopicDefault,
   NO_TOPIC_DEFAULTS,
   TOPIC_DEFAULTS,
+  type TopicDefaults,
 } from '../../core/metadata/settings/topic-defaults.ts'
+import type { ResponseOf } from '../../formats/protocol/api.ts'
+import type { describeConfigs } from '../../formats/protocol/configs.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { isUnsetDefault, type NativeConfig, ownSynonyms, topicSynonyms } from './config-synonyms.ts'
-import { CONFIG_NAME_MAX_CHARACTERS, toTopicConfigChanges } from './topic-config-changes.ts'
 
 export type Resource = 'topic' | 'broker' | 'group'
 
@@ -27,6 +36,12 @@ export interface KafkaConfig {
   readonly documentation: string
 }
 
+type NativeConfig = Pick<
+  ResponseOf<typeof describeConfigs>['configs'][number],
+  'name' | 'value' | 'defaultValue' | 'doc' | 'source' | 'dynamic'
+>
+type Synonym = Pick<NativeConfig, 'name' | 'value' | 'source'>
+
 export const CONFIG_SOURCE_CODES = {
   topic: 1,
   broker: 2,
@@ -40,6 +55,10 @@ const CONFIG_TYPE_CODES = { boolean: 1, string: 2, int: 3, long: 5, double: 6, l
 /** Long.MAX_VALUE, which corresponds to Number.MAX_SAFE_INTEGER in Vltava. */
 const KAFKA_NO_LIMIT = '9223372036854775807'
 const NATIVE_NO_LIMIT = String(Number.MAX_SAFE_INTEGER)
+
+/** The limits of the native requests on a config's name and on the number of changes. Longer input is invalid, even once truncated. */
+const CONFIG_NAME_MAX_CHARACTERS = 200
+const CHANGES_MAX = 100
 
 /** A broker config of Kafka that clients send but Vltava lacks. It is reported with a fixed value and never stored. */
 interface FixedValueConfig {
@@ -100,6 +119,48 @@ export function toKafkaConfigs(
   })
 }
 
+/** The topic's override, then the defaults under their broker names. */
+export function topicSynonyms(
+  { name, value, source, defaultValue }: NativeConfig,
+  defaults: TopicDefaults,
+): readonly Synonym[] {
+  const own = source === 'topic' ? [{ name, value, source }] : []
+  // An indexed topic has some defaults of its own, and so has a topic with the old default retention.
+  const inherited = source === 'topic' ? defaultValue : value
+  if (inherited !== (effectiveDefault(defaults, name)?.value ?? String(topicSettingOf(name)?.default)))
+    return [...own, { name, value: inherited, source: 'default' }]
+  const [brokerName] = defaultNamesOf(name)
+  const set = defaultValuesOf(defaults, name)
+  const hasValue = set.length > 0 || (brokerName !== undefined && TOPIC_DEFAULTS[brokerName].hasBuiltInValue)
+  return [...own, ...(hasValue ? [...set, builtInSynonym(name)] : [])]
+}
+
+/** The synonyms of a broker setting or a group config. As in Kafka, the list begins with the config's own name, or is empty. */
+function ownSynonyms(
+  { name, value, source, defaultValue }: NativeConfig,
+  defaults: TopicDefaults,
+): readonly Synonym[] {
+  if (source === 'default') return isUnsetDefault({ name, source }) ? [] : [{ name, value, source }]
+  if (!isTopicDefault(name))
+    return [
+      { name, value, source },
+      { name, value: defaultValue, source: 'default' },
+    ]
+  const { target } = TOPIC_DEFAULTS[name]
+  const set = defaultValuesOf(defaults, target)
+  return [...set.slice(set.findIndex((one) => one.name === name)), builtInSynonym(target)]
+}
+
+/** Whether a broker setting is null, like log.retention.ms while only log.retention.hours has a value. */
+function isUnsetDefault({ name, source }: Pick<NativeConfig, 'name' | 'source'>): boolean {
+  return source === 'default' && isTopicDefault(name) && !TOPIC_DEFAULTS[name].hasBuiltInValue
+}
+
+function builtInSynonym(target: string): Synonym {
+  const name = defaultNamesOf(target).at(-1)!
+  return { name, value: String(TOPIC_DEFAULTS[name].setting.default), source: 'default' }
+}
+
 export function isList({ configType }: KafkaConfig): boolean {
   return configType === CONFIG_TYPE_CODES.list
 }
@@ -148,6 +209,27 @@ export function toNativeConfigChanges<Change extends ConfigChange>(
       `${name} must be ${JSON.stringify(fixed.value)}, got ${JSON.stringify(value.slice(0, 60))}. ${fixed.doc}`,
     )
   })
+}
+
+/**
+ * Fits the changes into a native request. Invalid ones are passed on too, so that the controller logs the refusal and keeps the
+ * topic from being auto-created. Deletions of unknown configs are dropped.
+ */
+export function toTopicConfigChanges<Change extends ConfigChange>(changes: readonly Change[]): Change[] {
+  return changes
+    .filter(({ name, value }) => value !== null || isTopicSetting(name))
+    .slice(0, CHANGES_MAX)
+    .map((change) => {
+      const { name, value } = change
+      if (value === null) return change
+      const setting = topicSettingOf(name)
+      const canonical = setting && canonicalValue(setting, value)
+      return {
+        ...change,
+        name: name.slice(0, CONFIG_NAME_MAX_CHARACTERS),
+        value: canonical ?? value.slice(0, CONFIG_VALUE_MAX_CHARACTERS),
+      }
+    })
 }
 
 /** Detects int64 values above 2^53, which are treated as "no limit". */

@@ -1,5 +1,5 @@
-// Serves Kafka's DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. The broker describes configs from its own metadata. It turns
-// both kinds of change into the native `alter-configs` request, and forwards that to the active controller.
+// Serves Kafka's DescribeConfigs, AlterConfigs, IncrementalAlterConfigs and ListConfigResources. The broker describes configs from its own
+// metadata. It turns both kinds of change into the native `alter-configs` request, and forwards that to the active controller.
 
 import { groupBy } from '../../base/collections.ts'
 import { messageWithCauses } from '../../base/errors.ts'
@@ -8,9 +8,9 @@ import { splitList } from '../../base/parsing.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { checkDeadLetterConfig } from '../../broker/groups/dead-letter-config.ts'
 import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'
-import { type ClusterImage, topicNamed } from '../../core/metadata/cluster-image.ts'
+import { type ClusterImage, findTopic, topicNamed } from '../../core/metadata/cluster-image.ts'
 import type { ConfigChange } from '../../core/metadata/decisions/decide-configs.ts'
-import { GROUP_CONFIGS } from '../../core/metadata/settings/group-configs.ts'
+import { GROUP_CONFIGS, nodeSettingOfGroupConfig } from '../../core/metadata/settings/group-configs.ts'
 import { DYNAMIC_SETTING_NAMES } from '../../core/metadata/settings/node-settings.ts'
 import { TOPIC_SETTINGS } from '../../core/metadata/settings/topic-configs.ts'
 import {
@@ -24,7 +24,7 @@ import {
   incrementalAlterConfigsApi,
   listConfigResourcesApi,
 } from '../../formats/kafka-wire/apis/configs.ts'
-import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import { alterConfigs } from '../../formats/protocol/configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { KEY_INDEX } from '../../model/keys.ts'
@@ -42,11 +42,11 @@ import {
   toKafkaConfigs,
   toNativeConfigChanges,
 } from './config-mapping.ts'
-import { processEntries } from './entries.ts'
-import { controllerForwarder } from './forward.ts'
-import { describeGroupConfigs } from './group-configs.ts'
+import { controllerForwarder, processEntries } from './entries.ts'
 
 const RESOURCE_TYPES = { topic: 2, broker: 4, group: 32 } as const
+const BROKER_LOGGER = 8
+const CLIENT_METRICS = 16
 const OPERATION_CODES = { set: 0, delete: 1, append: 2, subtract: 3 } as const
 const ALTERABLE_CONFIG_NAMES: Readonly<Record<Resource, readonly string[]>> = {
   topic: Object.keys(TOPIC_SETTINGS).filter((name) => name !== KEY_INDEX),
@@ -141,8 +141,7 @@ async function handleAlterConfigs({
     const nodeId = entry.resourceName === '' ? null : Number(entry.resourceName)
     const set = resource === 'broker' ? broker.newestImage.brokerConfigs.get(nodeId) : undefined
     // The old default retention is not listed as the topic's own config, so a client that repeats all of those does not mean to end it.
-    const { topics, topicIds } = broker.newestImage
-    const topic = resource === 'topic' ? topics.get(topicIds.get(entry.resourceName) ?? '') : undefined
+    const topic = resource === 'topic' ? findTopic(broker.newestImage, entry.resourceName) : undefined
     const keepsRetention = topic !== undefined && expiresByOldDefault(topic.configs)
     for (const name of [...ALTERABLE_CONFIG_NAMES[resource], ...(set?.keys() ?? [])]) {
       if (keepsRetention && name === 'retention.ms') continue
@@ -243,6 +242,23 @@ function currentConfigs(broker: BrokerNode, entry: NamedResource): KafkaConfig[]
     }))
 }
 
+/** A group's configs for Kafka's DescribeConfigs. One that overrides a broker setting lists that setting's values as further synonyms. */
+function describeGroupConfigs(broker: BrokerNode, groupId: string): KafkaConfig[] {
+  const { configs } = broker.describeConfigs({ resource: 'group', name: groupId })
+  const inherited = new Set<string | null>(configs.map(({ name }) => nodeSettingOfGroupConfig(name)))
+  const ofBroker = broker.describeConfigs({ resource: 'broker', name: String(broker.nodeId) }).configs
+  const settings = toKafkaConfigs(
+    'broker',
+    ofBroker.filter(({ name }) => inherited.has(name)),
+  )
+  return toKafkaConfigs('group', configs).map((config) => {
+    const setting = settings.find(({ name }) => name === nodeSettingOfGroupConfig(config.name))
+    if (setting === undefined) return config
+    const own = config.synonyms.filter(({ source }) => source === CONFIG_SOURCE_CODES.group)
+    return { ...config, synonyms: [...own, ...setting.synonyms] }
+  })
+}
+
 function resourceIdentity({ resourceType, resourceName }: NamedResource): NamedResource {
   return { resourceType, resourceName }
 }
@@ -265,9 +281,6 @@ function resourceKind({ resourceType, resourceName }: NamedResource): Resource {
   )
 }
 
-const BROKER_LOGGER = 8
-const CLIENT_METRICS = 16
-
 type ListNames = (image: ClusterImage) => Iterable<string>
 
 /** Vltava has neither logger configs nor client metrics subscriptions, so it lists none. */
@@ -283,6 +296,7 @@ const NAMES_BY_RESOURCE_TYPE: ReadonlyMap<number, ListNames> = new Map<number, L
   [RESOURCE_TYPES.topic, ({ topicIds }) => topicIds.keys()],
 ])
 
+/** Lists all topics, the unfenced brokers, and the groups for which a config is set. */
 function handleListConfigResources({
   broker: { newestImage },
   request: { resourceTypes },

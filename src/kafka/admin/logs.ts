@@ -1,10 +1,11 @@
+// Serves the Kafka admin requests about the logs on this broker: DescribeLogDirs, AlterReplicaLogDirs and DescribeProducers.
 import type { ProducerEntry } from '../../core/log/producer-table.ts'
 import {
   alterReplicaLogDirsApi,
   describeLogDirsApi,
   describeProducersApi,
-} from '../../formats/kafka-wire/apis/replicas.ts'
-import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+} from '../../formats/kafka-wire/apis/cluster-admin.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
 import { KAFKA_DESCRIBED_PRODUCERS_MAX } from '../../model/limits.ts'

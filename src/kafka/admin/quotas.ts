@@ -1,5 +1,7 @@
-import { alterClientQuotasApi, describeClientQuotasApi } from '../../formats/kafka-wire/apis/users.ts'
-import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+// Serves Kafka's DescribeClientQuotas and AlterClientQuotas (KIP-546). A quota belongs to an entity, whose components are a user, a client
+// id or an IP address. Kafka encodes the default of a component as a null name, and omits the components that are absent.
+import { alterClientQuotasApi, describeClientQuotasApi } from '../../formats/kafka-wire/apis/security.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import { alterQuotas } from '../../formats/protocol/security.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
@@ -16,8 +18,7 @@ import {
 import { ACTIONS } from '../../security/acl/actions.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { entryErrors, type Policy, perRequest } from '../serving/policy.ts'
-import { describeSecurityMetadata, processEntries, SUCCESS } from './entries.ts'
-import { controllerForwarder } from './forward.ts'
+import { controllerForwarder, describeSecurityMetadata, processEntries, SUCCESS } from './entries.ts'
 
 type QuotaFilter = RequestOf<typeof describeClientQuotasApi>
 

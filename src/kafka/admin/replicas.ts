@@ -1,3 +1,4 @@
+// Serves Kafka's ElectLeaders, AlterPartitionReassignments and ListPartitionReassignments, by forwarding them to the active controller.
 import {
   type ClusterImage,
   isStandbyNode,
@@ -9,8 +10,8 @@ import {
   alterPartitionReassignmentsApi,
   electLeadersApi,
   listPartitionReassignmentsApi,
-} from '../../formats/kafka-wire/apis/replicas.ts'
-import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+} from '../../formats/kafka-wire/apis/cluster-admin.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import { electLeaders } from '../../formats/protocol/elections.ts'
 import {
   alterPartitionReassignments,
@@ -23,6 +24,7 @@ import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { type EntryResult, KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { type Policy, perRequest } from '../serving/policy.ts'
 import {
+  controllerForwarder,
   groupRowsByTopic,
   partitionFilter,
   processEntries,
@@ -30,7 +32,6 @@ import {
   requirePartition,
   toEntryResult,
 } from './entries.ts'
-import { controllerForwarder } from './forward.ts'
 
 const ELECTION_TYPES = ['preferred', 'unclean'] as const
 

@@ -1,3 +1,8 @@
+// Serves Kafka's CreateTopics, DeleteTopics and CreatePartitions through the active controller, and DeleteRecords on this broker.
+
+import { forEachConcurrently } from '../../base/async/concurrency.ts'
+import { settledWithin } from '../../base/async/waiting.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'
 import type { Assignments } from '../../core/metadata/placement/place-new-partitions.ts'
 import { checkTopicConfigs } from '../../core/metadata/settings/topic-configs.ts'
@@ -8,22 +13,36 @@ import {
   deleteRecordsApi,
   deleteTopicsApi,
 } from '../../formats/kafka-wire/apis/topics.ts'
-import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
-import { NO_UUID } from '../../formats/kafka-wire/codec/types.ts'
+import { NO_UUID, type RequestOf, type ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import { fromWireError } from '../../formats/protocol/api.ts'
 import { changeTopic } from '../../formats/protocol/peer/metadata-changes.ts'
+import {
+  describeOrderRisk,
+  describeQueue,
+  describeUncheckedOrder,
+  listQueues,
+  ORDER_CHECK_CONCURRENCY,
+  ORDER_CHECK_TIMEOUT_MS,
+  orderedBacklogs,
+  type TopicGrowth,
+} from '../../formats/protocol/queue-admin.ts'
 import { deleteTopic } from '../../formats/protocol/topics.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { KAFKA_ADMIN_ENTRIES_MAX } from '../../model/limits.ts'
 import { QUEUE_ORDER_EVENT } from '../../model/queues/jobs.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { type Policy, partitionErrors, perTopic, policy, splitAuthorized } from '../serving/policy.ts'
-import { toKafkaConfigs } from './config-mapping.ts'
-import { groupRowsByTopic, processEntries, processPartitions, requirePartition } from './entries.ts'
-import { controllerForwarder, effectiveTimeout } from './forward.ts'
-import { findOrderRisks } from './order-risks.ts'
-import { toTopicConfigChanges } from './topic-config-changes.ts'
+import { toKafkaConfigs, toTopicConfigChanges } from './config-mapping.ts'
+import {
+  controllerForwarder,
+  effectiveTimeout,
+  groupRowsByTopic,
+  processEntries,
+  processPartitions,
+  requirePartition,
+} from './entries.ts'
 
 /** Kafka's -1: the default partition count or replication factor, or in DeleteRecords the high watermark. */
 const KAFKA_UNSET_VALUE = -1
@@ -191,4 +210,43 @@ async function handleDeleteRecords({
     return { lowWatermark: logStartOffset }
   })
   return { topics: groupRowsByTopic(outcomes.map((result) => ({ lowWatermark: -1, ...result }))) }
+}
+
+/**
+ * Adding partitions to a topic moves its keys. In a queue that orders jobs by key, a new job can then overtake an unfinished job of its
+ * key. CreatePartitions can carry neither a confirmation nor a warning, so the broker logs a warning instead.
+ *
+ * This asks every group coordinator for its queues, and returns a warning for each growing topic in which an ordered queue has a backlog,
+ * or for every topic if not all coordinators could be checked. It takes at most a quarter of the request's timeout, and never rejects.
+ */
+async function findOrderRisks(
+  { image, peers, environment: { clock } }: BrokerNode,
+  growths: readonly TopicGrowth[],
+  requestTimeoutMs: number,
+): Promise<ReadonlyMap<string, string>> {
+  const timeoutMs = Math.min(ORDER_CHECK_TIMEOUT_MS, Math.ceil(requestTimeoutMs / 4))
+  const deadlineMs = clock.monotonicMs() + timeoutMs
+  const topicId = image.topicIds.get(OFFSETS_TOPIC)
+  const risks = new Map<string, string>()
+  if (topicId === undefined || growths.length === 0) return risks
+  const shards = image.topics.get(topicId)!.partitions
+  let checkedCount = 0
+  let reason = 'A coordinator has not responded in time.'
+  const checking = forEachConcurrently(shards, ORDER_CHECK_CONCURRENCY, async ({ partition, leader }) => {
+    if (leader === null || clock.monotonicMs() >= deadlineMs) return
+    const listed = await peers.toBroker(leader, listQueues, { partition }, { timeoutMs })
+    for (const { groupId } of listed.body.queues) {
+      if (clock.monotonicMs() >= deadlineMs) return
+      const { body } = await peers.toBroker(leader, describeQueue, { groupId }, { timeoutMs })
+      for (const growth of growths)
+        if (orderedBacklogs(body, growth).length > 0)
+          risks.set(growth.topic, describeOrderRisk(groupId, growth.topic))
+    }
+    checkedCount++
+  }).catch((thrown: unknown) => {
+    reason = toVltavaError(thrown).message
+  })
+  await settledWithin(clock, [checking], timeoutMs)
+  if (checkedCount === shards.length) return risks
+  return new Map(growths.map(({ topic }) => [topic, risks.get(topic) ?? describeUncheckedOrder(reason)]))
 }

@@ -5,8 +5,8 @@ import type { Hashing } from '../../base/cpu.ts'
 import {
   alterUserScramCredentialsApi,
   describeUserScramCredentialsApi,
-} from '../../formats/kafka-wire/apis/users.ts'
-import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+} from '../../formats/kafka-wire/apis/security.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import { alterUser } from '../../formats/protocol/security.ts'
 import { keysFromSaltedPassword, SCRAM_HASHES } from '../../io/net/scram-keys.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -22,8 +22,7 @@ import { ACTIONS } from '../../security/acl/actions.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { type EntryResult, KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { entryErrors, type Policy, perRequest } from '../serving/policy.ts'
-import { describeSecurityMetadata, processEntries, SUCCESS } from './entries.ts'
-import { controllerForwarder } from './forward.ts'
+import { controllerForwarder, describeSecurityMetadata, processEntries, SUCCESS } from './entries.ts'
 
 const UNKNOWN_USER_ERROR: EntryResult = {
   errorCode: KAFKA_ERRORS.RESOURCE_NOT_FOUND,

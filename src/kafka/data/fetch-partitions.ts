@@ -1,26 +1,26 @@
 // The per-partition steps of Kafka's Fetch, with or without a session. Before the broker reads, `plan` turns a requested partition into a
 // read or an error. That includes the ACL check, and the redirect to a replica or standby in the client's rack (KIP-392). After the read,
 // `toResponse` translates the result for Kafka's response.
+
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { ConsumerPosition } from '../../broker/fetch/consumer-fetch.ts'
 import type { PartitionData } from '../../broker/fetch/fetch-data.ts'
-import { isStandbyNode, type PartitionImage } from '../../core/metadata/cluster-image.ts'
+import type { FollowerRole } from '../../broker/partition/follower-role.ts'
+import type { LeaderRole } from '../../broker/partition/leader-role.ts'
+import type { Partition } from '../../broker/partition/partition.ts'
+import { findTopic, isStandbyNode, type PartitionImage } from '../../core/metadata/cluster-image.ts'
 import type { fetchApi } from '../../formats/kafka-wire/apis/fetch.ts'
-import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import { batchSizeOf, compressionOf } from '../../formats/record/batch-format.ts'
 import type { NodeId, Offset, TopicPartition } from '../../model/ids.ts'
 import { FETCH_RESPONSE_MAX_BYTES } from '../../model/limits.ts'
 import type { IsolationLevel } from '../../model/transactions.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import { UNRESTRICTED } from '../../security/acl/permissions.ts'
-import { kafkaBroker } from '../serving/brokers.ts'
-import type { KafkaCall } from '../serving/call.ts'
+import type { KafkaCall, KafkaClientConnection } from '../serving/call.ts'
+import { kafkaBroker, LeaderHints, readableStandbys } from '../serving/cluster-view.ts'
 import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
-import { readableStandbys } from '../serving/standbys.ts'
-import { findTopic } from '../serving/topics.ts'
-import { LeaderHints } from './leader-hints.ts'
-import { clamp } from './request-bounds.ts'
-import type { StandbyReads } from './standby-reads.ts'
+import { clamp } from '../serving/request-bounds.ts'
 
 const ZSTD_FROM_VERSION = 10
 const TOPIC_IDS_FROM_VERSION = 13
@@ -83,7 +83,8 @@ export class PartitionTranslator {
   /** Topics are authorized again after the read, because an ACL may have been removed while the fetch waited (SEC-28). */
   readonly #denialsAfterRead = new Map<TopicKey, number | null>()
 
-  constructor(broker: BrokerNode, call: FetchCall, standbyReads: StandbyReads) {
+  constructor(call: FetchCall, standbyReads: StandbyReads) {
+    const { broker } = call
     this.hints = new LeaderHints(broker, call.connection)
     this.#broker = broker
     this.#call = call
@@ -101,10 +102,10 @@ export class PartitionTranslator {
     if (request.replicaId >= 0 || request.replicaState.replicaId >= 0)
       return KAFKA_ERRORS.CLUSTER_AUTHORIZATION_FAILED
     const image = this.#broker.newestImage
-    const topic = usesTopicIds(this.#call) ? (image.topics.get(key) ?? null) : findTopic(image, key)
-    if (topic === null && usesTopicIds(this.#call)) return KAFKA_ERRORS.UNKNOWN_TOPIC_ID
+    const topic = usesTopicIds(this.#call) ? image.topics.get(key) : findTopic(image, key)
+    if (topic === undefined && usesTopicIds(this.#call)) return KAFKA_ERRORS.UNKNOWN_TOPIC_ID
     const partition = topic?.partitions[requested.partition]
-    if (topic === null || partition === undefined) return KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
+    if (topic === undefined || partition === undefined) return KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
     const position = {
       topicId: topic.topicId,
       partition: requested.partition,
@@ -204,4 +205,78 @@ function hasZstd(batches: Uint8Array): boolean {
   for (let at = 0; at < batches.length; at += batchSizeOf(batches, at))
     if (compressionOf(batches, at) === 'zstd') return true
   return false
+}
+
+/**
+ * After redirecting a consumer, the leader does not redirect it again for this long. The leader cannot see whether the consumer reaches the
+ * standby, and a redirect carries no records, so a consumer that comes back must be served here. The time exceeds the clients' default
+ * request timeout of 30 s.
+ */
+export const REDIRECT_PAUSE_MS = 60_000
+
+/**
+ * A high watermark of the leader that the standby had not reached at `setAtMs`. The standby is lagging if it takes too long to reach it.
+ */
+interface CatchUpTarget {
+  readonly offset: Offset
+  readonly setAtMs: number
+}
+
+/**
+ * Decides when a Kafka consumer reads from a standby in its own rack instead of from the leader (KIP-392). Unlike an ISR member, a standby
+ * may lag without limit. So the leader redirects a consumer only to a standby that is nearly caught up (`choose`), and a standby that has
+ * fallen behind sends its consumers back to the leader (`isLagging`).
+ */
+export class StandbyReads {
+  readonly #broker: BrokerNode
+  readonly #redirectedAtMs = new WeakMap<KafkaClientConnection, WeakMap<LeaderRole, number>>()
+  readonly #targets = new WeakMap<FollowerRole, CatchUpTarget>()
+
+  constructor(broker: BrokerNode) {
+    this.#broker = broker
+  }
+
+  /** On the leader: the standby to which it may redirect this fetch, or null. */
+  choose(
+    connection: KafkaClientConnection,
+    position: TopicPartition & { readonly fetchOffset: Offset },
+    standbyIds: readonly NodeId[],
+  ): NodeId | null {
+    const leader = this.#find(position)?.leader ?? null
+    if (leader === null) return null
+    const redirectedAtMs = this.#redirectedAtMs.get(connection)?.get(leader) ?? Number.NEGATIVE_INFINITY
+    if (this.#nowMs - redirectedAtMs < REDIRECT_PAUSE_MS) return null
+    // Half of the lag at which the standby sends consumers back, so that they do not alternate.
+    const lagMaxMs = this.#broker.settings.replicaLagTimeMaxMs / 2
+    return standbyIds.find((id) => leader.canStandbyServe(id, position.fetchOffset, lagMaxMs)) ?? null
+  }
+
+  onRedirected(connection: KafkaClientConnection, partition: TopicPartition): void {
+    const leader = this.#find(partition)?.leader ?? null
+    if (leader === null) return
+    const times = this.#redirectedAtMs.get(connection) ?? new WeakMap<LeaderRole, number>()
+    this.#redirectedAtMs.set(connection, times.set(leader, this.#nowMs))
+  }
+
+  /** On a standby: whether it still lacks records that were committed over replica.lag.time.max.ms ago. */
+  isLagging(partition: TopicPartition): boolean {
+    const follower = this.#find(partition)?.follower ?? null
+    if (follower === null) return false
+    const { logEndOffset, leaderHighWatermark } = follower.stateMachine
+    const target = this.#targets.get(follower)
+    if (target !== undefined && logEndOffset < target.offset)
+      return this.#nowMs - target.setAtMs > this.#broker.settings.replicaLagTimeMaxMs
+    if (logEndOffset < leaderHighWatermark)
+      this.#targets.set(follower, { offset: leaderHighWatermark, setAtMs: this.#nowMs })
+    return false
+  }
+
+  get #nowMs(): number {
+    return this.#broker.environment.clock.monotonicMs()
+  }
+
+  #find({ topicId, partition }: TopicPartition): Partition | null {
+    const { registry } = this.#broker
+    return registry.find(registry.keyOf(topicId, partition))
+  }
 }

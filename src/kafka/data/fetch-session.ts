@@ -1,15 +1,19 @@
-// Translates a Kafka client's fetch session (KIP-227) to a session of the broker, which does the watching and the reading.
-// The rules of the two differ:
+// The fetch sessions (KIP-227) of Kafka's clients. Each has two halves: a `KafkaFetchSession` with the state that the client sees, and a
+// native session in the broker, which does the watching and the reading. The rules of the two differ:
 //
 // - The broker's session holds only partitions that exist, by topic id. Kafka's also holds unknown and denied ones, maybe by name.
 // - After records or an error, the broker's session waits for a new fetch offset. Kafka's reads from the same offset again.
 // - The broker's session reports each partition that a request lists. Kafka's reports it only if something has changed.
 //
 // A request visits only the partitions that it lists, and those for which the previous response had records or an error.
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { PartitionData } from '../../broker/fetch/fetch-data.ts'
 import { needsNewFetchOffset } from '../../formats/protocol/fetch-session-reader.ts'
 import { PartitionMap, type TopicPartition } from '../../model/ids.ts'
+import { FETCH_SESSION_PARTITIONS_MAX } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
+import type { KafkaClientConnection } from '../serving/call.ts'
+import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import {
   type FetchCall,
   failedPartition,
@@ -19,9 +23,92 @@ import {
   type PartitionTranslator,
   type TopicKey,
   topicKey,
+  usesTopicIds,
 } from './fetch-partitions.ts'
 
+/** The id of the native session. It only has to be unique on its connection. */
+export const BROKER_SESSION_ID = 1
+export const NO_SESSION_ID = 0
+export const INITIAL_EPOCH = 0
+export const FINAL_EPOCH = -1
 const EPOCH_MAX = 0x7fffffff
+const SESSION_ID_MAX = 0x7fffffff
+/** Some clients, such as @platformatic/kafka, request a new session in every fetch. After this many unused sessions they get none. */
+export const ABANDONED_SESSIONS_MAX = 8
+
+/**
+ * Opens, finds and closes the fetch session of one connection, and reserves its memory. A new session replaces the old one, and a session
+ * ends with its connection.
+ */
+export class FetchSessionSlot {
+  readonly #broker: BrokerNode
+  readonly #connection: KafkaClientConnection
+  #session: KafkaFetchSession | null = null
+  #reservedBytes = 0
+  /** Sessions that were created since the client last referred to one. */
+  #abandonedCount = 0
+
+  constructor(broker: BrokerNode, connection: KafkaClientConnection) {
+    this.#broker = broker
+    this.#connection = connection
+    connection.onClose(() => this.close())
+  }
+
+  /** Applies a request. Returns its session, null to serve it without one, or the error code for the whole request. */
+  resolve(call: FetchCall): KafkaFetchSession | null | number {
+    const { sessionId, sessionEpoch } = call.request
+    const session = this.#session?.id === sessionId ? this.#session : null
+    if (sessionId !== NO_SESSION_ID) this.#abandonedCount = 0
+    if (sessionId === NO_SESSION_ID || sessionEpoch === INITIAL_EPOCH || sessionEpoch === FINAL_EPOCH) {
+      if (session !== null || sessionEpoch === INITIAL_EPOCH) this.close()
+      return sessionEpoch === INITIAL_EPOCH ? this.#create(call) : null
+    }
+    if (session === null) return KAFKA_ERRORS.FETCH_SESSION_ID_NOT_FOUND
+    if (sessionEpoch !== session.nextEpoch) return KAFKA_ERRORS.INVALID_FETCH_SESSION_EPOCH
+    if (usesTopicIds(call) !== session.usesTopicIds) return KAFKA_ERRORS.FETCH_SESSION_TOPIC_ID_ERROR
+    if (!this.#updateOrClose(session, call)) return KAFKA_ERRORS.FETCH_SESSION_ID_NOT_FOUND
+    // As in Kafka, forgetting the last partition closes the session.
+    if (session.size === 0) this.close()
+    return session
+  }
+
+  has(session: KafkaFetchSession): boolean {
+    return this.#session === session
+  }
+
+  close(): void {
+    if (this.#session === null) return
+    const { sessions } = this.#broker.fetch
+    sessions.close(this.#connection, BROKER_SESSION_ID)
+    sessions.tryReserve(-this.#reservedBytes)
+    this.#reservedBytes = 0
+    this.#session = null
+  }
+
+  #create(call: FetchCall): KafkaFetchSession | null {
+    // A session starts with a response that lists all partitions, which a throttled request does not get.
+    if (call.isThrottled === true || !this.#connection.isOpen) return null
+    if (this.#abandonedCount >= ABANDONED_SESSIONS_MAX) return null
+    // Random, so that an id from an earlier connection or an earlier run of the broker does not match.
+    const id = 1 + this.#broker.environment.random.below(SESSION_ID_MAX)
+    const session = new KafkaFetchSession(id, usesTopicIds(call))
+    this.#session = session
+    if (!this.#updateOrClose(session, call)) return null
+    this.#abandonedCount++
+    return session
+  }
+
+  /** Returns false if the session has outgrown its limit or the memory budget. */
+  #updateOrClose(session: KafkaFetchSession, call: FetchCall): boolean {
+    session.update(call)
+    const fits =
+      session.size <= FETCH_SESSION_PARTITIONS_MAX &&
+      this.#broker.fetch.sessions.tryReserve(session.memoryBytes - this.#reservedBytes)
+    if (fits) this.#reservedBytes = session.memoryBytes
+    else this.close()
+    return fits
+  }
+}
 
 interface CachedPartition {
   readonly topic: TopicKey

@@ -13,18 +13,23 @@ import { UNRESTRICTED } from '../../security/acl/permissions.ts'
 import type { KafkaClientConnection, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { type Policy, policy } from '../serving/policy.ts'
+import { checkPartitionsCount, clamp } from '../serving/request-bounds.ts'
 import {
   type FetchCall,
   type FetchResponse,
   failedPartition,
   mustNotWait,
   PartitionTranslator,
+  StandbyReads,
   topicKey,
 } from './fetch-partitions.ts'
-import type { KafkaFetchSession, TopicPartitionResponse } from './fetch-session.ts'
-import { BROKER_SESSION_ID, FetchSessionSlot, NO_SESSION_ID } from './fetch-session-slot.ts'
-import { checkPartitionsCount, clamp } from './request-bounds.ts'
-import { StandbyReads } from './standby-reads.ts'
+import {
+  BROKER_SESSION_ID,
+  FetchSessionSlot,
+  type KafkaFetchSession,
+  NO_SESSION_ID,
+  type TopicPartitionResponse,
+} from './fetch-session.ts'
 
 /**
  * Each connection has a *slot* for one session. `resolve` returns that session, null for a fetch without one, or an error code. A fetch
@@ -39,25 +44,20 @@ export function addFetchHandler(router: KafkaRouter, broker: BrokerNode): void {
     slots.set(call.connection, slot)
     const session = slot.resolve(call)
     if (typeof session === 'number') return { errorCode: session }
-    const translator = new PartitionTranslator(broker, call, standbyReads)
-    if (session === null)
-      return call.isThrottled === true ? {} : fetchWithoutSession(broker, call, translator)
+    const translator = new PartitionTranslator(call, standbyReads)
+    if (session === null) return call.isThrottled === true ? {} : fetchWithoutSession(call, translator)
     if (!slot.has(session)) return { sessionId: NO_SESSION_ID }
     return call.isThrottled === true
       ? { sessionId: session.id }
-      : fetchInSession(broker, call, translator, slot, session)
+      : fetchInSession(call, translator, slot, session)
   })
 }
 
 /** The handler authorizes each topic, because a request in a fetch session does not name all that it reads. */
 const fetchPolicy: Policy<typeof fetchApi> = policy(ACTIONS.fetch, ({ serve }) => serve())
 
-async function fetchWithoutSession(
-  broker: BrokerNode,
-  call: FetchCall,
-  translator: PartitionTranslator,
-): Promise<FetchResponse> {
-  const { request, connection } = call
+async function fetchWithoutSession(call: FetchCall, translator: PartitionTranslator): Promise<FetchResponse> {
+  const { broker, request, connection } = call
   const plansByTopic = request.topics.map((topic) =>
     topic.partitions.map((requested) => translator.plan(topicKey(call, topic), requested)),
   )
@@ -88,14 +88,13 @@ async function fetchWithoutSession(
  * has no room for a session, it *declines*, and serves this fetch without one.
  */
 async function fetchInSession(
-  broker: BrokerNode,
   call: FetchCall,
   translator: PartitionTranslator,
   slot: FetchSessionSlot,
   session: KafkaFetchSession,
 ): Promise<FetchResponse> {
-  const { connection } = call
-  const { epoch, reads, forgotten, failures } = session.takeChanges(translator, planInputs(broker, call))
+  const { broker, connection } = call
+  const { epoch, reads, forgotten, failures } = session.takeChanges(translator, planInputs(call))
   const request = {
     ...fetchLimits(call, session.size === 0 || failures.length > 0 || reads.some(mustNotWait)),
     partitions: reads,
@@ -140,7 +139,7 @@ function fetchLimits(
  * What the plans of all partitions depend on. A session compares these values by identity, and plans everything again if one has changed.
  * The brokers and the ISRs in `topics` change often, so they are included only for a client with a rack, which alone depends on them.
  */
-function planInputs(broker: BrokerNode, { request, connection, permissions }: FetchCall): unknown[] {
+function planInputs({ broker, request, connection, permissions }: FetchCall): unknown[] {
   return [
     broker.newestImage.topicIds,
     connection.login,

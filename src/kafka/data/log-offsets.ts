@@ -2,18 +2,18 @@
 
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { OffsetSpec } from '../../broker/requests/list-offsets.ts'
+import { findTopic } from '../../core/metadata/cluster-image.ts'
 import { isTiered } from '../../core/metadata/settings/topic-configs.ts'
-import { listOffsetsApi, offsetForLeaderEpochApi } from '../../formats/kafka-wire/apis/log-offsets.ts'
-import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import { listOffsetsApi, offsetForLeaderEpochApi } from '../../formats/kafka-wire/apis/fetch.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
 import { type Policy, partitionErrors, perTopic, policy, splitAuthorized } from '../serving/policy.ts'
-import { findTopic } from '../serving/topics.ts'
+import { checkPartitionsCount } from '../serving/request-bounds.ts'
 import { isolationOf } from './fetch-partitions.ts'
-import { checkPartitionsCount } from './request-bounds.ts'
 
 const OFFSET_NOT_AVAILABLE_FROM_VERSION = 5
 

@@ -1,12 +1,15 @@
 // Serves Kafka's Metadata request from this broker's metadata image. It first auto-creates missing topics, if that is allowed. If a leader
 // that it would name is in the middle of a failover, it delays the response until that is over.
 
+import { messageWithCauses } from '../../base/errors.ts'
+import { RateLimitedLog } from '../../base/log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import type { TopicImage } from '../../core/metadata/cluster-image.ts'
+import { findTopic, type TopicImage } from '../../core/metadata/cluster-image.ts'
 import { metadataApi } from '../../formats/kafka-wire/apis/metadata.ts'
-import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
-import { NO_UUID } from '../../formats/kafka-wire/codec/types.ts'
+import { NO_UUID, type ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
+import { createTopic } from '../../formats/protocol/topics.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { KAFKA_AUTO_CREATES_MAX } from '../../model/limits.ts'
 import {
   isCoordinatorTopic,
   isInternalTopicName,
@@ -14,13 +17,16 @@ import {
   topicNameValidationError,
 } from '../../model/topic-name.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
-import { kafkaBrokers } from '../serving/brokers.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
-import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import {
+  ALL_OPERATIONS,
+  kafkaBrokers,
+  partitionMetadata,
+  readableStandbys,
+  reportedControllerId,
+} from '../serving/cluster-view.ts'
+import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
 import { type PolicyCall, policy, splitAuthorized } from '../serving/policy.ts'
-import { readableStandbys, reportedControllerId } from '../serving/standbys.ts'
-import { ALL_OPERATIONS, findTopic, partitionMetadata } from '../serving/topics.ts'
-import { AutoTopicCreator } from './auto-topic-creator.ts'
 
 const LISTENER_NOT_FOUND_FROM_VERSION = 6
 const TOPIC_IDS_FROM_VERSION = 12
@@ -43,15 +49,13 @@ export function addMetadataHandler(router: KafkaRouter, broker: BrokerNode): voi
       if (name === null) ids.add(requested.topicId)
       else if (!errorsByName.has(name)) {
         const code =
-          createTimerTopic(broker, call, name) ??
-          errorIfMissing(broker, name, mayCreate) ??
-          creator.create(name)
+          createTimerTopic(call, name) ?? errorIfMissing(broker, name, mayCreate) ?? creator.create(name)
         errorsByName.set(name, typeof code === 'number' ? code : KAFKA_ERRORS.LEADER_NOT_AVAILABLE)
         if (typeof code !== 'number') creating.push(code.then((result) => errorsByName.set(name, result)))
       }
     }
     await Promise.all(creating)
-    const response = (): Response => buildResponse(broker, call, { errorsByName, ids })
+    const response = (): Response => buildResponse(call, { errorsByName, ids })
     await broker.metadataDelay.whenFailoversComplete((nodeId) => listsNodeAsLeader(response(), nodeId))
     const final = response()
     call.connection.onAddressesGiven?.({
@@ -95,7 +99,7 @@ async function authorizeMetadata(call: PolicyCall<typeof metadataApi>): Promise<
  * auto.create.topics.enable, and the request's flag.
  * @returns the error code to return if the topic is still missing afterwards; null if there is nothing to create.
  */
-function createTimerTopic(broker: BrokerNode, { permissions }: Call, name: string): Promise<number> | null {
+function createTimerTopic({ broker, permissions }: Call, name: string): Promise<number> | null {
   if (name !== TIMERS_TOPIC || broker.newestImage.topicIds.has(name)) return null
   if (!permissions.may('write', 'topic', name)) return null
   return broker.timers.prepare().then(
@@ -131,8 +135,7 @@ function errorIfMissing(broker: BrokerNode, name: string, mayCreate: boolean): n
 }
 
 function buildResponse(
-  broker: BrokerNode,
-  { request, version, connection }: Call,
+  { broker, request, version, connection }: Call,
   requested: { readonly errorsByName: ReadonlyMap<string, number>; readonly ids: ReadonlySet<string> },
 ): Response {
   const { image } = broker
@@ -164,7 +167,7 @@ function buildResponse(
   const topics = wantsAllTopics({ request, version }) ? [...image.topics.values()].map(topicMetadata) : []
   for (const [name, errorCode] of requested.errorsByName) {
     const topic = findTopic(image, name)
-    topics.push(topic === null ? { name, errorCode } : topicMetadata(topic))
+    topics.push(topic === undefined ? { name, errorCode } : topicMetadata(topic))
   }
   for (const topicId of requested.ids) {
     const topic = image.topics.get(topicId)
@@ -181,5 +184,48 @@ function buildResponse(
     ...(request.includeClusterAuthorizedOperations && {
       clusterAuthorizedOperations: ALL_OPERATIONS.cluster,
     }),
+  }
+}
+
+/** The longest that a Metadata request, and those queued behind it, wait for topic creation. */
+const CREATE_TIMEOUT_MS = 2_000
+
+/** Implements auto.create.topics.enable. Concurrent callers share one controller request per topic. */
+class AutoTopicCreator {
+  readonly #broker: BrokerNode
+  readonly #warnings: RateLimitedLog
+  readonly #pendingCreations = new Map<string, Promise<number>>()
+
+  constructor(broker: BrokerNode) {
+    this.#broker = broker
+    this.#warnings = new RateLimitedLog(broker.environment)
+  }
+
+  /** Returns the error code to report if the topic is still missing afterwards. */
+  create(name: string): number | Promise<number> {
+    if (!this.#pendingCreations.has(name) && this.#pendingCreations.size < KAFKA_AUTO_CREATES_MAX)
+      this.#pendingCreations.set(
+        name,
+        this.#create(name).finally(() => this.#pendingCreations.delete(name)),
+      )
+    return this.#pendingCreations.get(name) ?? KAFKA_ERRORS.LEADER_NOT_AVAILABLE
+  }
+
+  async #create(name: string): Promise<number> {
+    const partitions = this.#broker.settings.defaultPartitions
+    const defaults = { replicationFactor: null, configs: [], observers: 0, isAutomatic: true }
+    try {
+      await this.#broker.forward(createTopic, { name, partitions, ...defaults, timeoutMs: CREATE_TIMEOUT_MS })
+    } catch (thrown) {
+      if (!(thrown instanceof VltavaError)) throw thrown
+      if (!thrown.retriable && thrown.code !== 'TOPIC_ALREADY_EXISTS') {
+        // Log the reason, because Metadata has no error message field.
+        this.#warnings.warn('topic-not-made', { topic: name, reason: messageWithCauses(thrown) })
+        // As without auto-creation, the client waits until the topic exists.
+        if (thrown.code === 'INVALID_CONFIG') return KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
+        return toKafkaError(thrown, 'admin').errorCode
+      }
+    }
+    return KAFKA_ERRORS.LEADER_NOT_AVAILABLE
   }
 }

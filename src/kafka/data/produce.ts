@@ -1,8 +1,12 @@
+// Serves Kafka's Produce. The handler makes the checks that are specific to Kafka's protocol, passes the batches to the broker's produce
+// handler, which native clients use too, and translates the results into Kafka's error codes.
 import type { PartitionAppend } from '../../broker/requests/produce-handler.ts'
+import { findTopic } from '../../core/metadata/cluster-image.ts'
 import { PRODUCE_TOPIC_IDS_VERSION, produceApi } from '../../formats/kafka-wire/apis/produce.ts'
-import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import type { WireError } from '../../formats/protocol/api.ts'
 import {
+  type BatchSequence,
   baseTimestampOf,
   batchSizeOf,
   compressionOf,
@@ -18,17 +22,19 @@ import {
 import type { RecordError } from '../../formats/record/batch-validation.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
-import { KAFKA_WAIT_MAX_MS, TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
+import {
+  KAFKA_WAIT_MAX_MS,
+  PARTITIONS_PER_REQUEST_MAX,
+  TOPIC_NAME_MAX_CHARACTERS,
+} from '../../model/limits.ts'
 import { checkTransactionalId } from '../../model/transactions.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import type { KafkaCall, KafkaClientConnection, KafkaRouter } from '../serving/call.ts'
-import { KAFKA_ERRORS, type KafkaError, toKafkaError } from '../serving/kafka-errors.ts'
+import { LeaderHints } from '../serving/cluster-view.ts'
+import { KAFKA_ERRORS, type KafkaError, type KafkaErrorName, toKafkaError } from '../serving/kafka-errors.ts'
 import { type PolicyCall, policy, splitAuthorized } from '../serving/policy.ts'
-import { findTopic } from '../serving/topics.ts'
+import { checkPartitionsCount, clamp } from '../serving/request-bounds.ts'
 import { errorCodeForVersion, transactionVersionOf } from '../serving/transaction-versions.ts'
-import { LeaderHints } from './leader-hints.ts'
-import { PendingSequences } from './pending-sequences.ts'
-import { checkPartitionsCount, clamp } from './request-bounds.ts'
 
 const ZSTD_MIN_PRODUCE_VERSION = 7
 
@@ -242,6 +248,34 @@ function checkBatch(
   return null
 }
 
-function kafkaError(name: keyof typeof KAFKA_ERRORS, errorMessage: string): KafkaError {
+function kafkaError(name: KafkaErrorName, errorMessage: string): KafkaError {
   return { errorCode: KAFKA_ERRORS[name], errorMessage }
+}
+
+/**
+ * Per partition, a connection's earliest batch that is not known to be appended.
+ *
+ * A leader accepts any first sequence from an unknown producer. If it rejects the first batch (say, just before it becomes leader), a
+ * second in-flight batch could be appended, and the first never could. Native producers flag such batches as `pipelined`; for Kafka
+ * producers the flag is derived from the connection's earlier batches.
+ */
+class PendingSequences {
+  readonly #earliestUnappendedBatches = new Map<string, BatchSequence>()
+
+  /** Records a batch before its append. Returns whether an earlier batch of its producer is not yet known to be appended. */
+  track(partition: string, batch: BatchSequence): boolean {
+    const pending = this.#earliestUnappendedBatches.get(partition)
+    const isSameProducer =
+      pending?.producerId === batch.producerId && pending.producerEpoch === batch.producerEpoch
+    if (isSameProducer && pending.baseSequence < batch.baseSequence) return true
+    this.#earliestUnappendedBatches.set(partition, batch)
+    if (this.#earliestUnappendedBatches.size > PARTITIONS_PER_REQUEST_MAX)
+      this.#earliestUnappendedBatches.delete(this.#earliestUnappendedBatches.keys().next().value!)
+    return false
+  }
+
+  /** Stops tracking after a successful append; from then on the log validates the producer's sequences. */
+  onAppendSucceeded(partition: string): void {
+    this.#earliestUnappendedBatches.delete(partition)
+  }
 }

@@ -2,15 +2,15 @@
 
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { FoundCoordinator } from '../../broker/cluster/coordinator-topic.ts'
-import { findCoordinatorApi } from '../../formats/kafka-wire/apis/classic-groups.ts'
-import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import { findCoordinatorApi } from '../../formats/kafka-wire/apis/groups.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkTransactionalId } from '../../model/transactions.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
-import { kafkaBroker } from '../serving/brokers.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
+import { kafkaBroker } from '../serving/cluster-view.ts'
+import { toGroupError } from '../serving/kafka-errors.ts'
 import { type Policy, policy, splitAuthorized } from '../serving/policy.ts'
-import { toGroupError } from './group-errors.ts'
 
 const GROUP_KEY_TYPE = 0
 const TRANSACTION_KEY_TYPE = 1

@@ -1,22 +1,20 @@
+// Serves Kafka's ListGroups, DescribeGroups, ConsumerGroupDescribe and DeleteGroups. The groups of Vltava's own clients appear to Kafka's
+// clients as groups of the consumer protocol (KIP-848).
 import { type ClassicGroup, CONSUMER_PROTOCOL_TYPE } from '../../core/groups/classic-group.ts'
 import { type TopicCatalog, toAssignedTopics } from '../../core/groups/context.ts'
 import type { Group } from '../../core/groups/group.ts'
 import type { AssignedTopic } from '../../core/groups/group-views.ts'
 import { consumerGroupDescribeApi } from '../../formats/kafka-wire/apis/consumer-groups.ts'
 import { encodeAssignment, encodeSubscription } from '../../formats/kafka-wire/apis/consumer-protocol.ts'
-import {
-  deleteGroupsApi,
-  describeGroupsApi,
-  listGroupsApi,
-} from '../../formats/kafka-wire/apis/group-admin.ts'
-import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../../formats/kafka-wire/apis/groups.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import { type ErrorName, VltavaError } from '../../model/errors.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
+import { ALL_OPERATIONS } from '../serving/cluster-view.ts'
+import { toGroupError } from '../serving/kafka-errors.ts'
 import { type Policy, policy } from '../serving/policy.ts'
-import { ALL_OPERATIONS } from '../serving/topics.ts'
-import { toGroupError } from './group-errors.ts'
-import { splitAuthorizedGroups, whenGroupsLoaded, withAuthorizedOperations } from './group-loading.ts'
+import { splitAuthorizedGroups, whenGroupsLoaded, withAuthorizedOperations } from './group-requests.ts'
 
 type ClassicGroupDescription = NonNullable<ResponseOf<typeof describeGroupsApi>['groups']>[number]
 type ConsumerGroupDescription = NonNullable<ResponseOf<typeof consumerGroupDescribeApi>['groups']>[number]

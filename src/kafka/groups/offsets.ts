@@ -4,7 +4,7 @@ import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { CommittedOffsets } from '../../core/groups/committed-offsets.ts'
 import type { PartitionSet, TopicCatalog } from '../../core/groups/context.ts'
 import type { CommitResults, OffsetToCommit } from '../../core/groups/group.ts'
-import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
+import { type ClusterImage, findTopic } from '../../core/metadata/cluster-image.ts'
 import {
   OFFSET_TOPIC_IDS_VERSION,
   offsetCommitApi,
@@ -15,13 +15,13 @@ import {
   TXN_OFFSET_TOPIC_IDS_VERSION,
   txnOffsetCommitApi,
 } from '../../formats/kafka-wire/apis/transactions.ts'
-import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSET_METADATA_MAX_CHARACTERS, PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import type { Permissions } from '../../security/acl/permissions.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
-import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import { KAFKA_ERRORS, toGroupError } from '../serving/kafka-errors.ts'
 import {
   type Policy,
   type PolicyCall,
@@ -30,11 +30,9 @@ import {
   splitAuthorized,
   toErrorFields,
 } from '../serving/policy.ts'
-import { checkProducerIdentity } from '../serving/producer-identity.ts'
-import { findTopic } from '../serving/topics.ts'
+import { checkProducerIdentity } from '../serving/request-bounds.ts'
 import { errorCodeForVersion, transactionVersionOf } from '../serving/transaction-versions.ts'
-import { toGroupError } from './group-errors.ts'
-import { splitAuthorizedGroups, whenGroupLoaded, whenGroupsLoaded } from './group-loading.ts'
+import { splitAuthorizedGroups, whenGroupLoaded, whenGroupsLoaded } from './group-requests.ts'
 
 /** The first version of OffsetFetch that returns leader epochs. */
 const FETCH_LEADER_EPOCH_VERSION = 5

@@ -1,10 +1,9 @@
-// Routes a Kafka request by its API key: decodes it, passes it through the quotas and the ACLs to its handler, and encodes the response.
-
+// Routes a Kafka request by its API key: decodes it, passes it through the quotas and its policy to its handler, and encodes the response.
 import { assert } from '../../base/assert.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { apiVersionsApi } from '../../formats/kafka-wire/apis/metadata.ts'
-import type { KafkaApi } from '../../formats/kafka-wire/codec/api.ts'
 import { decodeRequest, decodeRequestHeader, encodeResponse } from '../../formats/kafka-wire/codec/frame.ts'
+import type { KafkaApi } from '../../formats/kafka-wire/codec/schema.ts'
 import type { QuotaClass } from '../../io/net/router.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { UNRESTRICTED } from '../../security/acl/permissions.ts'

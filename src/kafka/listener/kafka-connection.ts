@@ -4,9 +4,11 @@
 // overlap, since appends keep their order; a producer's in-flight requests thus share an fsync. While a client is over its quota, the
 // connection is muted: it neither reads nor starts requests.
 
+import { AssertionError } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { FrameStream } from '../../io/net/frame-stream.ts'
 import { PendingResponse, type ResponseOutput } from '../../io/net/pending-response.ts'
+import { guessProtocol } from '../../io/net/protocol-guess.ts'
 import type { TlsInfo } from '../../io/net/tls.ts'
 import type { ClientListener, KafkaAddress } from '../../model/broker-addresses.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -19,24 +21,26 @@ import {
 } from '../../model/limits.ts'
 import { ANONYMOUS, type Login } from '../../model/login.ts'
 import type { KafkaClientConnection } from '../serving/call.ts'
-import {
-  badFrameSizeReason,
-  type CloseReason,
-  closeReasonForError,
-  truncatedRequestReason,
-} from './close-reasons.ts'
-import type { Dispatcher } from './dispatch.ts'
 
 /** Non-produce requests below this size bypass the node's request memory limit, so that consumers never wait for memory. */
 const MEMORY_LIMITED_REQUEST_MIN_BYTES = 4 * 1024
 
 interface KafkaConnectionOptions {
   readonly clock: Clock
-  readonly dispatch: Pick<Dispatcher, 'serve'>
+  /** Resolves with the buffers of the response. Throwing or rejecting closes the connection. */
+  readonly serve: (frame: Uint8Array) => Promise<readonly Uint8Array[]>
   readonly brokerAddress: KafkaAddress
   readonly listener: ClientListener
   readonly onAddressesGiven?: KafkaClientConnection['onAddressesGiven']
   readonly onReject: (reason: CloseReason) => void
+}
+
+/** Why the broker closes a connection. The client only sees the close, so the log must give the cause and the fix. */
+export interface CloseReason {
+  /** A fixed category string; logging is rate-limited per category. */
+  readonly looksLike: string
+  readonly reason: string
+  readonly error?: unknown
 }
 
 interface FrameSummary {
@@ -224,9 +228,7 @@ export class KafkaConnection implements KafkaClientConnection {
       this.#processQueue()
     }
     try {
-      this.#options.dispatch
-        .serve(frame, this)
-        .then(finish, (thrown: unknown) => finish(this.#onError(thrown)))
+      this.#options.serve(frame).then(finish, (thrown: unknown) => finish(this.#onError(thrown)))
     } catch (thrown) {
       request.outcome = this.#onError(thrown)
     }
@@ -290,4 +292,45 @@ function isProduce(frame: Uint8Array): boolean {
 
 function bytesAgainstMemoryLimit(frame: Uint8Array): number {
   return isProduce(frame) || frame.length >= MEMORY_LIMITED_REQUEST_MIN_BYTES ? frame.length : 0
+}
+
+const PROTOCOL_HINTS = {
+  TLS: 'This port has no TLS. Set security.protocol of the client to PLAINTEXT.',
+  HTTP: "This port speaks Kafka's protocol. HTTP is served at listener.port.",
+  'a native client': "This port speaks Kafka's protocol. Give the client the ws:// address (listener.port).",
+} as const
+
+/** Explains an invalid frame size from the frame's first bytes. The cause is often a non-Kafka client. */
+function badFrameSizeReason(
+  bytes: Uint8Array,
+  isBeforeLogin = false,
+  maxBytes = KAFKA_FRAME_MAX_BYTES,
+): CloseReason {
+  const looksLike = guessProtocol(bytes)
+  if (looksLike !== null && looksLike !== 'a Kafka client')
+    return { looksLike, reason: PROTOCOL_HINTS[looksLike] }
+  const size = new DataView(bytes.buffer, bytes.byteOffset).getInt32(0)
+  const allowed = isBeforeLogin
+    ? `${MESSAGE_UNAUTHENTICATED_MAX_BYTES} are allowed before the login`
+    : `${maxBytes} are allowed${maxBytes < KAFKA_FRAME_MAX_BYTES ? " with this broker's memory limit" : ''}`
+  return { looksLike: 'a wrong size', reason: `A request announces ${size} bytes; up to ${allowed}.` }
+}
+
+function truncatedRequestReason(sizeBytes: number): CloseReason {
+  return {
+    looksLike: 'a truncated request',
+    reason: `The connection ended within a request of ${sizeBytes} bytes, which has no effect.`,
+  }
+}
+
+/** Rethrows an AssertionError, to crash the process. */
+function closeReasonForError(error: unknown): CloseReason {
+  if (error instanceof AssertionError) throw error
+  if (!(error instanceof VltavaError))
+    return { looksLike: 'a fault of this broker', reason: 'A request failed unexpectedly.', error }
+  if (error.code === 'SASL_AUTHENTICATION_FAILED' || error.code === 'LOGIN_UNAVAILABLE')
+    return { looksLike: 'a refused login', reason: error.message }
+  if (error.code === 'SERVER_BUSY') return { looksLike: 'a reached limit', reason: error.message }
+  const looksLike = error.code === 'UNSUPPORTED_VERSION' ? 'an unknown API or version' : 'a bad request'
+  return { looksLike, reason: error.message }
 }

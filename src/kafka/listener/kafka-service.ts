@@ -18,23 +18,22 @@ import { addFetchHandler } from '../data/fetch.ts'
 import { addLogOffsetHandlers } from '../data/log-offsets.ts'
 import { addMetadataHandler } from '../data/metadata.ts'
 import { addProduceHandler } from '../data/produce.ts'
-import { addClassicGroupHandlers } from '../groups/classic-handlers.ts'
+import { addClassicGroupHandlers } from '../groups/classic-groups.ts'
 import { addConsumerHeartbeatHandler } from '../groups/consumer-heartbeats.ts'
 import { addFindCoordinatorHandler } from '../groups/find-coordinator.ts'
 import { addGroupAdminHandlers } from '../groups/group-admin.ts'
 import { addOffsetHandlers } from '../groups/offsets.ts'
 import { addShareAcknowledgeHandler } from '../share/share-acknowledge.ts'
 import { addShareFetchHandler } from '../share/share-fetch.ts'
-import { addShareGroupHandlers } from '../share/share-group-admin.ts'
+import { addShareGroupHandlers } from '../share/share-groups.ts'
 import { ShareSessionCache } from '../share/share-session-cache.ts'
 import { addDescribeTransactionHandlers } from '../transactions/describe-transactions.ts'
 import { addProducerHandlers } from '../transactions/producer-requests.ts'
 import { addWriteTxnMarkersHandler } from '../transactions/write-txn-markers.ts'
 import { AddressAdvisor, isArrival } from './address-advisor.ts'
 import { addApiVersionsHandler } from './api-versions.ts'
-import type { CloseReason } from './close-reasons.ts'
 import { Dispatcher } from './dispatch.ts'
-import { KafkaConnection } from './kafka-connection.ts'
+import { type CloseReason, KafkaConnection } from './kafka-connection.ts'
 import { KafkaThrottler } from './kafka-throttler.ts'
 import { SaslAuthenticator } from './sasl-authenticator.ts'
 
@@ -53,7 +52,7 @@ export class KafkaService {
 
   constructor(broker: BrokerNode) {
     this.#broker = broker
-    this.#dispatcher = allHandlers(broker)
+    this.#dispatcher = createDispatcher(broker)
     this.#warnings = new RateLimitedLog(broker.environment)
     this.#acceptPollSleep = new InterruptibleSleep(broker.environment.clock)
     this.#addressAdvisor = new AddressAdvisor(broker.nodeId, broker.environment)
@@ -90,11 +89,11 @@ export class KafkaService {
         { remoteAddress: stream.remoteHost, ...reason },
         reason.looksLike,
       )
-    const { clock } = broker.environment
     const local = { host: remoteIp({ host: stream.localHost }), port: listener.port }
     const client = { ip, local, listenerName: listener.name }
     let hasArrived = false
-    const dispatch: Pick<Dispatcher, 'serve'> = {
+    const connection = new KafkaConnection(stream, {
+      clock: broker.environment.clock,
       serve: (frame) => {
         if (!hasArrived && isArrival(frame)) {
           hasArrived = true
@@ -102,10 +101,6 @@ export class KafkaService {
         }
         return entryPoint.serve(frame)
       },
-    }
-    const connection = new KafkaConnection(stream, {
-      clock,
-      dispatch,
       brokerAddress,
       listener,
       onAddressesGiven: (given) => this.#addressAdvisor.onAddressesGiven(client, given),
@@ -126,7 +121,8 @@ export class KafkaService {
   }
 }
 
-function allHandlers(broker: BrokerNode): Dispatcher {
+/** Each file of handlers registers its own APIs, with their policies. */
+function createDispatcher(broker: BrokerNode): Dispatcher {
   const router = new Dispatcher(broker, new KafkaThrottler(broker.guard.quotas))
   addApiVersionsHandler(router)
   addMetadataHandler(router, broker)
@@ -145,7 +141,7 @@ function allHandlers(broker: BrokerNode): Dispatcher {
 
   addFindCoordinatorHandler(router)
   addClassicGroupHandlers(router, broker)
-  addConsumerHeartbeatHandler(router, broker)
+  addConsumerHeartbeatHandler(router)
   addOffsetHandlers(router)
   addGroupAdminHandlers(router)
 

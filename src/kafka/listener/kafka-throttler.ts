@@ -4,13 +4,12 @@
 
 import type { fetchApi } from '../../formats/kafka-wire/apis/fetch.ts'
 import type { produceApi } from '../../formats/kafka-wire/apis/produce.ts'
-import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import type { QuotaClass } from '../../io/net/router.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { THROTTLE_MAX_MS, THROTTLE_QUEUE_MIN_BYTES } from '../../model/limits.ts'
 import { type QuotaAccount, quotaUsage } from '../../security/quotas/account.ts'
-import { DelayQueue } from '../../security/quotas/delayed-requests.ts'
-import { maxDelayMs, type QuotaManager } from '../../security/quotas/quota-manager.ts'
+import { DelayQueue, maxDelayMs, type QuotaManager } from '../../security/quotas/quota-manager.ts'
 import type { IncomingCall, IncomingCallHandler, KafkaClientConnection } from '../serving/call.ts'
 
 /** Fetch throttle times are short, because some clients also delay heartbeats that share the connection. */

@@ -6,9 +6,12 @@ import { setTimerAfterIo } from '../../base/async/deadlines.ts'
 import { viewOf } from '../../base/bytes.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { apiVersionsApi } from '../../formats/kafka-wire/apis/metadata.ts'
-import { saslAuthenticateApi, saslHandshakeApi } from '../../formats/kafka-wire/apis/sasl.ts'
-import { alterUserScramCredentialsApi } from '../../formats/kafka-wire/apis/users.ts'
-import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import {
+  alterUserScramCredentialsApi,
+  saslAuthenticateApi,
+  saslHandshakeApi,
+} from '../../formats/kafka-wire/apis/security.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { HELLO_TIMEOUT_MS, MESSAGE_UNAUTHENTICATED_MAX_BYTES } from '../../model/limits.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'

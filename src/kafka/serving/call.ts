@@ -2,7 +2,7 @@
 // broker's protocol-neutral handlers, and translates their result back.
 
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import type { KafkaApi, RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import type { KafkaApi, RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import type { PendingResponse } from '../../io/net/pending-response.ts'
 import type { TlsInfo } from '../../io/net/tls.ts'
 import type { ClientListener, KafkaAddress } from '../../model/broker-addresses.ts'

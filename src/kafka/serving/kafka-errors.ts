@@ -2,7 +2,7 @@
 // API. So each transient error must become a code that clients retry for that kind of request.
 import { toPartitionError } from '../../broker/common/partition-error.ts'
 import type { WireError } from '../../formats/protocol/api.ts'
-import { ERRORS, type ErrorName, errorNameForCode } from '../../model/errors.ts'
+import { ERRORS, type ErrorName, errorNameForCode, VltavaError } from '../../model/errors.ts'
 
 /** Native error codes below this equal Kafka's. */
 const FIRST_VLTAVA_CODE = 1_000
@@ -28,7 +28,7 @@ export const KAFKA_ERRORS = {
   REBOOTSTRAP_REQUIRED: 129,
 } as const
 
-type KafkaErrorName = keyof typeof KAFKA_ERRORS
+export type KafkaErrorName = keyof typeof KAFKA_ERRORS
 
 interface ErrorMapping {
   /** The retriable errors that clients expect for this kind of request. */
@@ -108,6 +108,13 @@ export function toKafkaError(failure: unknown, kind: RequestKind): KafkaError {
     errorCode: KAFKA_ERRORS[toKafkaErrorName(errorNameForCode(code), ERROR_MAPPINGS[kind])],
     errorMessage: detail,
   }
+}
+
+/** `substitutes` replaces error codes that Kafka never sends for this API, on which Java clients fail. */
+export function toGroupError(thrown: unknown, substitutes: ErrorMapping['overrides'] = {}): KafkaError {
+  const error = toKafkaError(thrown, 'group')
+  const name = thrown instanceof VltavaError ? substitutes[thrown.code] : undefined
+  return name === undefined ? error : { ...error, errorCode: KAFKA_ERRORS[name] }
 }
 
 function toKafkaErrorName(

@@ -5,8 +5,7 @@
 // A policy names an *action*, the kind of operation that the API performs, which determines the permission and the quota class. The
 // action's *target* is the resource that a request names, such as a topic.
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import type { KafkaApi, RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
-import type { Field } from '../../formats/kafka-wire/codec/types.ts'
+import type { Field, KafkaApi, RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import type { WireError } from '../../formats/protocol/api.ts'
 import type { Action, PermissionCheck, TopicRef } from '../../security/acl/actions.ts'
 import type { Permissions } from '../../security/acl/permissions.ts'

@@ -6,12 +6,10 @@ import {
   endTxnApi,
   txnOffsetCommitApi,
 } from '../../formats/kafka-wire/apis/transactions.ts'
-import type { KafkaApi } from '../../formats/kafka-wire/codec/api.ts'
-import { UNREACHABLE_VERSION as NEVER } from '../../formats/kafka-wire/codec/types.ts'
+import { type KafkaApi, UNREACHABLE_VERSION as NEVER } from '../../formats/kafka-wire/codec/schema.ts'
 import type { TransactionVersion } from '../../model/transactions.ts'
-import { KAFKA_ERRORS } from './kafka-errors.ts'
+import { KAFKA_ERRORS, type KafkaErrorName } from './kafka-errors.ts'
 
-type KafkaErrorName = keyof typeof KAFKA_ERRORS
 /** Below `since`, the error is sent as `substitute`. */
 type Downgrade = readonly [error: KafkaErrorName, since: number, substitute: KafkaErrorName]
 

@@ -1,12 +1,21 @@
-import { shareAcknowledgeApi } from '../../formats/kafka-wire/apis/share-fetch.ts'
-import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+// Serves Kafka's ShareAcknowledge (KIP-932): applies a member's acknowledgements in its share session, without fetching.
+import { shareAcknowledgeApi } from '../../formats/kafka-wire/apis/share-groups.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
+import { FINAL_EPOCH, INITIAL_EPOCH } from '../data/fetch-session.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
+import { toKafkaError } from '../serving/kafka-errors.ts'
 import { perRequestOn } from '../serving/policy.ts'
-import { toAcknowledgeError, toSessionError } from './share-errors.ts'
-import { groupByTopic, NO_LEADER, namedPartitions, parseMember, SharePartitions } from './share-partitions.ts'
-import { FINAL_EPOCH, INITIAL_EPOCH, type ShareSessionCache } from './share-session-cache.ts'
+import {
+  groupByTopic,
+  NO_LEADER,
+  namedPartitions,
+  parseMember,
+  SharePartitions,
+  toAcknowledgeError,
+} from './share-partitions.ts'
+import type { ShareSessionCache } from './share-session-cache.ts'
 
 type Api = typeof shareAcknowledgeApi
 
@@ -43,6 +52,6 @@ async function handleShareAcknowledge(
     )
     return { acquisitionLockTimeoutMs, responses, nodeEndpoints: partitions.hints.nodeEndpoints }
   } catch (thrown) {
-    return toSessionError(thrown)
+    return toKafkaError(thrown, 'shareSession')
   }
 }

@@ -8,33 +8,31 @@
 import { InterruptibleSleep } from '../../base/async/waiting.ts'
 import type { ShareMember } from '../../broker/queues/member-session.ts'
 import type { ShareFetchPartition, ShareFetchPartitionResult } from '../../broker/queues/share-fetch.ts'
-import { shareFetchApi } from '../../formats/kafka-wire/apis/share-fetch.ts'
-import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import { shareFetchApi } from '../../formats/kafka-wire/apis/share-groups.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import type { WireError } from '../../formats/protocol/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey, type TopicId, type TopicPartition } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, SHARE_FETCH_WAIT_MAX_MS, SHARE_LOCKS_MAX } from '../../model/limits.ts'
 import { ACTIONS, checkShareFetch } from '../../security/acl/actions.ts'
-import { clamp } from '../data/request-bounds.ts'
+import { FINAL_EPOCH, INITIAL_EPOCH } from '../data/fetch-session.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
-import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
 import { type Policy, policy, toErrorFields } from '../serving/policy.ts'
-import { isFailedWrite, toAcknowledgeError, toFetchError, toSessionError } from './share-errors.ts'
+import { clamp } from '../serving/request-bounds.ts'
 import {
   groupByTopic,
+  isFailedWrite,
   type NamedPartition,
   NO_LEADER,
   namedPartitions,
   type PartitionOutcome,
   parseMember,
   SharePartitions,
+  toAcknowledgeError,
+  toFetchError,
 } from './share-partitions.ts'
-import {
-  FINAL_EPOCH,
-  INITIAL_EPOCH,
-  type KafkaShareSession,
-  type ShareSessionCache,
-} from './share-session-cache.ts'
+import type { KafkaShareSession, ShareSessionCache } from './share-session-cache.ts'
 
 type Api = typeof shareFetchApi
 type PartitionResponse = NonNullable<NonNullable<ResponseOf<Api>['responses']>[number]['partitions']>[number]
@@ -79,7 +77,7 @@ async function handleShareFetch(call: KafkaCall<Api>, sessions: ShareSessionCach
     if (epoch !== FINAL_EPOCH) session.update(named, forgottenPartitions(request))
     return await new ShareFetch(call, member, session).serve(acknowledging)
   } catch (thrown) {
-    const error = toSessionError(thrown)
+    const error = toKafkaError(thrown, 'shareSession')
     if (error.errorCode === KAFKA_ERRORS.SHARE_SESSION_LIMIT_REACHED)
       await pause(call, clamp(request.maxWaitMs, 0, SHARE_FETCH_WAIT_MAX_MS))
     return error

@@ -1,17 +1,21 @@
-// What ShareFetch and ShareAcknowledge both do for a partition: check it, apply its acknowledgements, and report its errors.
+// What ShareFetch and ShareAcknowledge both do for a partition: check it, validate and apply its acknowledgements, and report its errors
+// with the codes that Kafka's share consumers expect.
 import { groupBy } from '../../base/collections.ts'
 import { toPartitionError } from '../../broker/common/partition-error.ts'
 import type { MemberSession, ShareMember } from '../../broker/queues/member-session.ts'
-import type { shareAcknowledgeApi, shareFetchApi } from '../../formats/kafka-wire/apis/share-fetch.ts'
+import type { ShareAcknowledgement } from '../../core/queues/deliveries.ts'
+import type { shareAcknowledgeApi, shareFetchApi } from '../../formats/kafka-wire/apis/share-groups.ts'
 import { toWireError, type WireError, wireError } from '../../formats/protocol/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey, type TopicId, type TopicPartition } from '../../model/ids.ts'
+import { SHARE_LOCKS_MAX } from '../../model/limits.ts'
+import { ACKNOWLEDGE_TYPES, type AcknowledgeType } from '../../model/queues/share-state.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
-import { LeaderHints } from '../data/leader-hints.ts'
-import { checkPartitionsCount } from '../data/request-bounds.ts'
-import { checkName } from '../groups/member-names.ts'
+import { checkName } from '../groups/group-requests.ts'
 import type { KafkaCall } from '../serving/call.ts'
-import { type AcknowledgementBatch, toAcknowledgements } from './acknowledgement-batches.ts'
+import { LeaderHints } from '../serving/cluster-view.ts'
+import { KAFKA_ERRORS, type KafkaError, toKafkaError } from '../serving/kafka-errors.ts'
+import { checkPartitionsCount } from '../serving/request-bounds.ts'
 
 type ShareCall = KafkaCall<typeof shareFetchApi> | KafkaCall<typeof shareAcknowledgeApi>
 
@@ -129,4 +133,98 @@ export function groupByTopic<Partition>(
 ): readonly { readonly topicId: TopicId; readonly partitions: readonly Partition[] }[] {
   const byTopic = groupBy(entries, ([topicId]) => topicId)
   return Array.from(byTopic, ([topicId, group]) => ({ topicId, partitions: group.map(([, one]) => one) }))
+}
+
+/** The highest id of an acknowledge type in Kafka's protocol. */
+const RENEW_ID = ACKNOWLEDGE_TYPES.indexOf('renew')
+
+/** A range of offsets with one type for all of them, or one for each. */
+interface AcknowledgementBatch {
+  readonly firstOffset: number
+  readonly lastOffset: number
+  readonly acknowledgeTypes: readonly number[]
+}
+
+/**
+ * Converts the batches of one partition to ranges of one type each. Adjacent offsets of the same type share a range.
+ * @throws VltavaError INVALID_REQUEST
+ */
+export function toAcknowledgements(
+  batches: readonly AcknowledgementBatch[],
+  isRenewAck: boolean,
+): readonly ShareAcknowledgement[] {
+  const ranges: { readonly firstOffset: number; lastOffset: number; readonly type: AcknowledgeType }[] = []
+  const add = (firstOffset: number, lastOffset: number, typeId: number): void => {
+    const type = parseType(typeId, isRenewAck)
+    const previous = ranges.at(-1)
+    if (previous?.type === type && previous.lastOffset + 1 === firstOffset) previous.lastOffset = lastOffset
+    else if (ranges.push({ firstOffset, lastOffset, type }) > SHARE_LOCKS_MAX)
+      throw invalid(`A request may acknowledge at most ${SHARE_LOCKS_MAX} ranges of a partition.`)
+  }
+  for (const batch of batches) {
+    checkBatch(batch, ranges.at(-1)?.lastOffset ?? -1)
+    const { firstOffset, lastOffset, acknowledgeTypes } = batch
+    if (acknowledgeTypes.length === 1) add(firstOffset, lastOffset, acknowledgeTypes[0]!)
+    else
+      for (let i = 0; i < acknowledgeTypes.length; i++)
+        add(firstOffset + i, firstOffset + i, acknowledgeTypes[i]!)
+  }
+  return ranges
+}
+
+function checkBatch(
+  { firstOffset, lastOffset, acknowledgeTypes: { length } }: AcknowledgementBatch,
+  previousLastOffset: number,
+): void {
+  if (firstOffset < 0 || lastOffset < firstOffset || lastOffset >= Number.MAX_SAFE_INTEGER)
+    throw invalid(`${firstOffset} to ${lastOffset} is not a range of offsets.`)
+  if (firstOffset <= previousLastOffset)
+    throw invalid(
+      `Acknowledgements must ascend without overlap, but offset ${firstOffset} follows ${previousLastOffset}.`,
+    )
+  if (length !== 1 && length !== lastOffset - firstOffset + 1)
+    throw invalid(
+      `Offsets ${firstOffset} to ${lastOffset} need one acknowledge type, or one for each offset; got ${length}.`,
+    )
+}
+
+function parseType(id: number, isRenewAck: boolean): AcknowledgeType {
+  if (id < 0 || id > RENEW_ID) throw invalid(`An acknowledge type is 0 to ${RENEW_ID}, got ${id}.`)
+  if (id === RENEW_ID && !isRenewAck)
+    throw invalid('A renewal needs version 2 of the request, with isRenewAck.')
+  return ACKNOWLEDGE_TYPES[id]!
+}
+
+function invalid(detail: string): VltavaError {
+  return new VltavaError('INVALID_REQUEST', detail)
+}
+
+/** Java's share consumer throws IllegalStateException for a code that it does not expect in a fetched partition. */
+const EXPECTED_FETCH_CODES: ReadonlySet<number> = new Set([
+  KAFKA_ERRORS.CORRUPT_MESSAGE,
+  KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION,
+  KAFKA_ERRORS.NOT_LEADER_OR_FOLLOWER,
+  KAFKA_ERRORS.TOPIC_AUTHORIZATION_FAILED,
+  KAFKA_ERRORS.UNKNOWN_TOPIC_ID,
+])
+
+export function toAcknowledgeError(error: WireError): KafkaError {
+  return toKafkaError(error, 'sharePartition')
+}
+
+/** Whether an acknowledgement may have been applied without being stored. */
+export function isFailedWrite(error: WireError): boolean {
+  const { errorCode } = toAcknowledgeError(error)
+  return errorCode === KAFKA_ERRORS.NOT_LEADER_OR_FOLLOWER || errorCode === KAFKA_ERRORS.REQUEST_TIMED_OUT
+}
+
+/** The error of a fetched partition. An unexpected code is replaced by one after which clients fetch again; the message names the cause. */
+export function toFetchError(error: WireError): KafkaError {
+  const mapped = toKafkaError(error, 'sharePartition')
+  if (EXPECTED_FETCH_CODES.has(mapped.errorCode)) return mapped
+  const isTransient =
+    mapped.errorCode === KAFKA_ERRORS.REQUEST_TIMED_OUT ||
+    mapped.errorCode === KAFKA_ERRORS.GROUP_ID_NOT_FOUND
+  const errorCode = isTransient ? KAFKA_ERRORS.NOT_LEADER_OR_FOLLOWER : KAFKA_ERRORS.UNKNOWN_SERVER_ERROR
+  return { errorCode, errorMessage: mapped.errorMessage }
 }

@@ -1,29 +1,25 @@
 // The share sessions of Kafka's clients (KIP-932). A member has a native session in the broker (`locks`), which holds the locks of its
 // records. A `KafkaShareSession` wraps that session, and adds what Kafka's protocol needs: an epoch that counts the requests, and the list
 // of partitions, which requests change incrementally.
+
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { MemberSession, ShareMember } from '../../broker/queues/member-session.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { FETCH_SESSION_PARTITIONS_MAX } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
+import { FINAL_EPOCH, nextSessionEpoch } from '../data/fetch-session.ts'
 import type { KafkaClientConnection } from '../serving/call.ts'
-
-export const INITIAL_EPOCH = 0
-export const FINAL_EPOCH = -1
-const EPOCH_MAX = 0x7fffffff
-
-type Broker = Pick<BrokerNode, 'shares' | 'fetch'>
 
 export class KafkaShareSession {
   readonly locks: MemberSession
-  readonly #broker: Broker
+  readonly #broker: BrokerNode
   readonly #partitions = new Map<PartitionKey, TopicPartition>()
   readonly #stopWatchingConnection: () => void
   #nextEpoch = 1
   #reservedBytes = 0
 
-  constructor(broker: Broker, locks: MemberSession, connection: KafkaClientConnection) {
+  constructor(broker: BrokerNode, locks: MemberSession, connection: KafkaClientConnection) {
     this.locks = locks
     this.#broker = broker
     this.#stopWatchingConnection = connection.onClose(() => this.#freeMemory())
@@ -45,7 +41,7 @@ export class KafkaShareSession {
         'INVALID_SHARE_SESSION_EPOCH',
         `The share session expects epoch ${this.#nextEpoch}, got ${epoch}. Open a new one with epoch 0.`,
       )
-    this.#nextEpoch = epoch === EPOCH_MAX ? 1 : epoch + 1
+    this.#nextEpoch = nextSessionEpoch(epoch)
   }
 
   /**
@@ -92,11 +88,11 @@ export class KafkaShareSession {
 }
 
 export class ShareSessionCache {
-  readonly #broker: Broker
+  readonly #broker: BrokerNode
   /** Keyed weakly by the native session, because the broker decides how many sessions there are, and when one ends. */
   readonly #sessions = new WeakMap<MemberSession, KafkaShareSession>()
 
-  constructor(broker: Broker) {
+  constructor(broker: BrokerNode) {
     this.#broker = broker
   }
 

@@ -1,8 +1,7 @@
-import {
-  describeTransactionsApi,
-  listTransactionsApi,
-} from '../../formats/kafka-wire/apis/transaction-admin.ts'
-import type { ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+// Serves Kafka's DescribeTransactions and ListTransactions, for the transactional ids that this broker coordinates.
+import { findTopic } from '../../core/metadata/cluster-image.ts'
+import { describeTransactionsApi, listTransactionsApi } from '../../formats/kafka-wire/apis/transactions.ts'
+import type { ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import { checkTransactionalId, type TransactionState } from '../../model/transactions.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
@@ -11,7 +10,6 @@ import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
 import { type Policy, perRequest, policy, splitAuthorized } from '../serving/policy.ts'
 import { compileRegex, loadRegexEngine } from '../serving/regex.ts'
-import { findTopic } from '../serving/topics.ts'
 
 type ListResponse = ResponseOf<typeof listTransactionsApi>
 type ListedTransaction = NonNullable<ListResponse['transactionStates']>[number]

@@ -1,17 +1,21 @@
 // Serves the requests that a Kafka producer sends to its transaction coordinator: InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn and
-// EndTxn. An idempotent producer without transactions sends InitProducerId too.
+// EndTxn. An idempotent producer without transactions sends InitProducerId too. FindCoordinator and TxnOffsetCommit are among the group
+// handlers.
 
+import type { Clock } from '../../base/clock.ts'
 import { RateLimitedLog } from '../../base/log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
+import { findTopic } from '../../core/metadata/cluster-image.ts'
 import { initProducerIdApi } from '../../formats/kafka-wire/apis/produce.ts'
 import {
   addOffsetsToTxnApi,
   addPartitionsToTxnApi,
   endTxnApi,
 } from '../../formats/kafka-wire/apis/transactions.ts'
-import type { KafkaApi, RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import type { KafkaApi, RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import { type ErrorName, VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
+import { KAFKA_TRACKED_PRODUCER_EPOCHS_MAX } from '../../model/limits.ts'
 import { isWrittenOnlyByBrokers } from '../../model/topic-name.ts'
 import {
   checkTransactionalId,
@@ -19,14 +23,11 @@ import {
   type TransactionalProducerIdentity,
 } from '../../model/transactions.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
-import { checkPartitionsCount } from '../data/request-bounds.ts'
 import type { KafkaCall, KafkaClientConnection, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
 import { type Policy, perRequestOn, policy, toErrorFields } from '../serving/policy.ts'
-import { checkProducerIdentity } from '../serving/producer-identity.ts'
-import { findTopic } from '../serving/topics.ts'
+import { checkPartitionsCount, checkProducerIdentity } from '../serving/request-bounds.ts'
 import { errorCodeForVersion, transactionVersionOf } from '../serving/transaction-versions.ts'
-import { LateEndDetector } from './late-end-detector.ts'
 
 const codesOf = (...names: ErrorName[]): ReadonlySet<number> =>
   new Set(names.map((name) => KAFKA_ERRORS[name]))
@@ -97,10 +98,6 @@ const addOffsetsPolicy: Policy<typeof addOffsetsToTxnApi> = policy(
 class ProducerRequests {
   readonly #broker: BrokerNode
   readonly #warnings: RateLimitedLog
-  /**
-   * With transaction version 1 (before KIP-890), all transactions of a producer share one epoch, so a delayed EndTxn would end a later one.
-   * This detects such a request by its connection, which the producer has since replaced.
-   */
   readonly #lateEnds: LateEndDetector
 
   constructor(broker: BrokerNode) {
@@ -260,4 +257,61 @@ function currentProducer({ producerId, producerEpoch }: ProducerIdAndEpoch): Pro
     'INVALID_REQUEST',
     `The producer id is ${producerId} and its epoch ${producerEpoch}. Give both, or -1 for both.`,
   )
+}
+
+type Connection = Pick<KafkaClientConnection, 'openedAtMs'>
+
+interface EpochActivity {
+  readonly newestConnectionOpenedAtMs: number
+  /** True until the epoch's first EndTxn, so none can be late. Flink runs one transaction per epoch, and may commit over any connection. */
+  readonly isFirstTransaction: boolean
+}
+
+/**
+ * Under transaction version 1 (before KIP-890), all transactions of a producer have the same epoch. An EndTxn that the network delayed
+ * would therefore end whichever transaction is open when it arrives (TX-04). No field reveals that, but the connection does: a client that
+ * gives up on a request opens a new connection, and never uses the old one again.
+ */
+export class LateEndDetector {
+  readonly #clock: Clock
+  /** By producer id and epoch, most recently used last. */
+  readonly #epochs = new Map<string, EpochActivity>()
+  readonly #lastUsedAtMs = new WeakMap<Connection, number>()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /**
+   * Notes a producer's request. Only those that the coordinator accepted count, so that no client can make another's connection look old.
+   */
+  onAccepted(request: 'init' | 'add' | 'end', producer: ProducerIdAndEpoch, connection: Connection): void {
+    const key = epochKey(producer)
+    const known = this.#epochs.get(key)
+    this.#lastUsedAtMs.set(connection, this.#clock.monotonicMs())
+    this.#epochs.delete(key)
+    this.#epochs.set(key, {
+      newestConnectionOpenedAtMs: Math.max(
+        connection.openedAtMs,
+        known?.newestConnectionOpenedAtMs ?? -Infinity,
+      ),
+      isFirstTransaction: request !== 'end' && (known?.isFirstTransaction ?? request === 'init'),
+    })
+    if (this.#epochs.size > KAFKA_TRACKED_PRODUCER_EPOCHS_MAX)
+      this.#epochs.delete(this.#epochs.keys().next().value!)
+  }
+
+  /**
+   * Whether an EndTxn on this connection must be ignored, because its producer has moved to a newer one. A connection that was used after
+   * the newer one opened is not abandoned: its client has several.
+   */
+  isLate(producer: ProducerIdAndEpoch, connection: Connection): boolean {
+    const known = this.#epochs.get(epochKey(producer))
+    if (known === undefined || known.isFirstTransaction) return false
+    return (this.#lastUsedAtMs.get(connection) ?? connection.openedAtMs) < known.newestConnectionOpenedAtMs
+  }
+}
+
+function epochKey({ producerId, producerEpoch }: ProducerIdAndEpoch): string {
+  return `${producerId}/${producerEpoch}`
 }

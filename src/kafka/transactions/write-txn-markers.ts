@@ -4,16 +4,16 @@
 
 import { RateLimitedLog } from '../../base/log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import { writeTxnMarkersApi } from '../../formats/kafka-wire/apis/transaction-admin.ts'
-import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import { writeTxnMarkersApi } from '../../formats/kafka-wire/apis/transactions.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import { groupRowsByTopic, type NamedPartition, requirePartition } from '../admin/entries.ts'
-import { checkPartitionsCount } from '../data/request-bounds.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
 import { type Policy, perRequest } from '../serving/policy.ts'
+import { checkPartitionsCount } from '../serving/request-bounds.ts'
 
 type RequestedMarker = RequestOf<typeof writeTxnMarkersApi>['markers'][number]
 

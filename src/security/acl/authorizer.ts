@@ -12,7 +12,7 @@ import type { MetadataCache } from '../common/metadata-cache.ts'
 import { type RemoteEndpoint, remoteIp } from '../common/remote-ip.ts'
 import { type AclSource, Permissions } from './permissions.ts'
 
-export type Caller = RemoteEndpoint & { readonly login: Login }
+type Caller = RemoteEndpoint & { readonly login: Login }
 
 export class Authorizer implements AclSource {
   readonly isOn: boolean

@@ -85,23 +85,21 @@ export class Permissions {
     )
       return this.#isUnrestricted
     if (!this.#isAllowedByTokenScopes(operation, resource, name)) return false
-    const client = { principal: this.#request.caller.login.principal, host: this.#request.host }
     if (resource === 'transactional-id' && this.#isForeignReplay(operation, name)) {
-      const requester = { ...client, prefixMinLength: REPLAY_PREFIX_MIN_LENGTH }
-      return this.#source.aclsFor(client.principal)?.allows(requester, operation, resource, name) ?? true
+      const requester = { ...this.#client, prefixMinLength: REPLAY_PREFIX_MIN_LENGTH }
+      return this.#acls?.allows(requester, operation, resource, name) ?? true
     }
-    if (this.#source.aclsFor(client.principal)?.allows(client, operation, resource, name) ?? true) return true
+    if (this.#acls?.allows(this.#client, operation, resource, name) ?? true) return true
     return resource === 'topic' && operation === 'create' && this.#isAllowedByClusterAcl('create', name)
   }
 
   /** Whether a caller that may alter the cluster still could if these ACLs were added. */
   mayAlterClusterWith(added: readonly Acl[]): boolean {
-    const client = { principal: this.#request.caller.login.principal, host: this.#request.host }
     const onCluster = added.filter(({ resource }) => resource === 'cluster')
-    if (onCluster.length === 0 || this.#source.aclsFor(client.principal) === null) return true
+    if (onCluster.length === 0 || this.#acls === null) return true
     // With an ACL on the cluster, allow.everyone.if.no.acl.found no longer applies to it.
     const acls = new AclIndex([...this.#source.image.acls.values(), ...onCluster])
-    return acls.allows(client, 'alter', 'cluster', CLUSTER_RESOURCE_NAME)
+    return acls.allows(this.#client, 'alter', 'cluster', CLUSTER_RESOURCE_NAME)
   }
 
   /** `delete` on the cluster allows deleting a topic, but not deleting its records. */
@@ -219,10 +217,9 @@ export class Permissions {
 
   /** Whether the operation is allowed on some resource of this type. Never use this to authorize a named resource. */
   mayOnAnyResource(operation: Operation, resource: AclResource): boolean {
-    const { principal, scopes } = this.#request.caller.login
+    const { scopes } = this.#request.caller.login
     if (scopes?.every(({ name }) => !this.#isAllowedByTokenScopes(operation, resource, name))) return false
-    const client = { principal, host: this.#request.host }
-    return this.#source.aclsFor(principal)?.allowsAnyResource(client, operation, resource) ?? true
+    return this.#acls?.allowsAnyResource(this.#client, operation, resource) ?? true
   }
 
   /**
@@ -239,12 +236,8 @@ export class Permissions {
   }
 
   mayDescribeEvery(resource: AclResource): boolean {
-    const { principal, scopes } = this.#request.caller.login
-    const client = { principal, host: this.#request.host }
-    return (
-      scopes === null &&
-      (this.#source.aclsFor(principal)?.allowsEveryResource(client, 'describe', resource) ?? true)
-    )
+    const { scopes } = this.#request.caller.login
+    return scopes === null && (this.#acls?.allowsEveryResource(this.#client, 'describe', resource) ?? true)
   }
 
   /** As in Kafka, `create` and `delete` on the cluster cover all topics. Unlike Kafka, a deny ACL on the topic still wins. */
@@ -261,18 +254,25 @@ export class Permissions {
   }
 
   #isAllowedByTopicAcls(operation: Operation, topic: string): boolean {
-    const client = { principal: this.#request.caller.login.principal, host: this.#request.host }
-    return this.#source.aclsFor(client.principal)?.allows(client, operation, 'topic', topic) ?? true
+    return this.#acls?.allows(this.#client, operation, 'topic', topic) ?? true
   }
 
   #isDenied(operation: Operation, topic: string): boolean {
-    const client = { principal: this.#request.caller.login.principal, host: this.#request.host }
-    return this.#source.aclsFor(client.principal)?.denies(client, operation, 'topic', topic) ?? false
+    return this.#acls?.denies(this.#client, operation, 'topic', topic) ?? false
+  }
+
+  /** null if no ACLs apply to the caller. */
+  get #acls(): AclIndex | null {
+    return this.#source.aclsFor(this.#request.caller.login.principal)
+  }
+
+  get #client(): { readonly principal: string; readonly host: string } {
+    return { principal: this.#request.caller.login.principal, host: this.#request.host }
   }
 
   get #isUnrestricted(): boolean {
-    const { principal, scopes } = this.#request.caller.login
-    return scopes === null && this.#source.aclsFor(principal) === null
+    const { scopes } = this.#request.caller.login
+    return scopes === null && this.#acls === null
   }
 
   #isAllowedByTokenScopes(operation: Operation, resource: AclResource, name: string): boolean {

@@ -1,7 +1,9 @@
 // A node's entry point to authentication, for all protocols. It decides which SASL mechanisms a connection may use, and passes the first
 // message of a login to the right verifier: SCRAM and PLAIN to that of passwords, and OAUTHBEARER to that of tokens.
+
+import { InterruptibleSleep, ThresholdWaiters } from '../../base/async/waiting.ts'
 import type { Clock } from '../../base/clock.ts'
-import { type Random, randomId } from '../../base/random.ts'
+import { randomId } from '../../base/random.ts'
 import {
   authenticationFailed,
   checkAuthzid,
@@ -12,34 +14,39 @@ import {
 } from '../../core/security/sasl-messages.ts'
 import type { TlsInfo } from '../../io/net/tls.ts'
 import { VltavaError } from '../../model/errors.ts'
+import type { MetadataOffset } from '../../model/ids.ts'
 import { userNameOf } from '../../model/login.ts'
 import type { ScramMechanism } from '../../model/users.ts'
 import type { AuditEvent, AuditLog } from '../common/audit-log.ts'
-import { type FetchCommitOffset, MetadataCatchUp } from './catch-up.ts'
-import type { SaslStepResult } from './grant.ts'
-import { LoginExpiryMonitor } from './login-expiry-monitor.ts'
-import { PasswordVerifier, type PasswordVerifierOptions } from './password-verifier.ts'
+import type { MetadataCache } from '../common/metadata-cache.ts'
+import { LoginExpiryMonitor, type SaslStepResult, type VerifierContext } from './grant.ts'
+import { PasswordVerifier } from './password-verifier.ts'
 import { unverifiedSubject } from './token-signer.ts'
-import { Tokens, type TokensOptions } from './tokens.ts'
+import { type CheckJwt, Tokens } from './tokens.ts'
+
+/** Failed logins within this window share one controller request. Equals Kafka's connection.failed.authentication.delay.ms. */
+const FAILED_LOGIN_BATCH_DELAY_MS = 100
+/** Applies to fetching the controller's commit offset, and again to replaying up to it. Both must fit in the login timeout. */
+const CATCH_UP_TIMEOUT_MS = 1_500
+
+type FetchCommitOffset = (timeoutMs: number) => Promise<MetadataOffset>
 
 export type LoginMode = 'off' | 'optional' | 'required'
 
-export interface AuthenticatorOptions extends Omit<TokensOptions, 'environment' | 'catchUp'> {
-  readonly environment: PasswordVerifierOptions['environment'] & {
-    readonly clock: Clock
-    readonly random: Random
-  }
+export interface AuthenticatorOptions extends Omit<VerifierContext, 'catchUp'> {
   readonly mode: LoginMode
   readonly mechanisms: readonly string[]
   /** The names of the Kafka listeners that offer PLAIN without TLS; null is the unnamed one. */
   readonly cleartextListeners?: readonly (string | null)[]
+  /** null if no identity provider is configured. */
+  readonly checkJwt: CheckJwt | null
   readonly audit: AuditLog
   /** Asks how far the metadata is committed, so that this node can catch up before it refuses a login. */
   readonly fetchCommitOffset: FetchCommitOffset
 }
 
 /** What decides the mechanisms of a connection. */
-export interface LoginChannel {
+interface LoginChannel {
   readonly tls: TlsInfo | null
   /** Absent for the native protocol and HTTP. */
   readonly kafkaListener?: string | null | undefined
@@ -65,9 +72,9 @@ export class Authenticator {
     this.clock = environment.clock
     this.#options = options
     this.#metadataCatchUp = new MetadataCatchUp(environment.clock, metadata, fetchCommitOffset)
-    const shared = { ...options, catchUp: () => this.#metadataCatchUp.run() }
-    this.#passwordVerifier = new PasswordVerifier(shared)
-    this.tokens = new Tokens(shared)
+    const context = { ...options, catchUp: () => this.#metadataCatchUp.run() }
+    this.#passwordVerifier = new PasswordVerifier(context)
+    this.tokens = new Tokens(context, options.checkJwt)
     this.expiryMonitor = new LoginExpiryMonitor(environment.clock, metadata)
   }
 
@@ -126,5 +133,50 @@ export class Authenticator {
 
   stop(): void {
     this.#metadataCatchUp.stop()
+  }
+}
+
+/** Clients do not retry a failed login, so before rejecting one the node makes sure that its metadata is current. */
+class MetadataCatchUp {
+  readonly #metadata: MetadataCache
+  readonly #fetchCommitOffset: FetchCommitOffset
+  readonly #batchDelaySleep: InterruptibleSleep
+  readonly #metadataOffsetWaiters: ThresholdWaiters
+  #pendingCatchUp: Promise<boolean> | null = null
+
+  constructor(clock: Clock, metadata: MetadataCache, fetchCommitOffset: FetchCommitOffset) {
+    this.#metadata = metadata
+    this.#fetchCommitOffset = fetchCommitOffset
+    this.#batchDelaySleep = new InterruptibleSleep(clock)
+    this.#metadataOffsetWaiters = new ThresholdWaiters(clock)
+    metadata.onImage((image) => this.#metadataOffsetWaiters.advanceTo(image.metadataOffset))
+  }
+
+  /** Resolves once the node has all metadata committed before this call, or rejects with LOGIN_UNAVAILABLE. */
+  async run(): Promise<void> {
+    this.#pendingCatchUp ??= this.#catchUpWithController()
+    if (await this.#pendingCatchUp) return
+    throw new VltavaError(
+      'LOGIN_UNAVAILABLE',
+      'The login fits no user that this node knows, but the node has lost touch with the controller and may have missed a change.',
+    )
+  }
+
+  stop(): void {
+    this.#batchDelaySleep.stop()
+    this.#metadataOffsetWaiters.close()
+  }
+
+  async #catchUpWithController(): Promise<boolean> {
+    await this.#batchDelaySleep.sleep(FAILED_LOGIN_BATCH_DELAY_MS)
+    this.#pendingCatchUp = null
+    try {
+      const committed = await this.#fetchCommitOffset(CATCH_UP_TIMEOUT_MS)
+      await this.#metadataOffsetWaiters.waitUntilReached(committed, CATCH_UP_TIMEOUT_MS)
+      return (this.#metadata.image?.metadataOffset ?? -1) >= committed
+    } catch (error) {
+      if (error instanceof VltavaError) return false
+      throw error
+    }
   }
 }

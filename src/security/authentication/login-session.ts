@@ -9,11 +9,11 @@ import {
   certificateGrant,
   certificateRejectionReason,
   type LoginGrant,
+  type LoginLifetime,
   type SaslMessageHandler,
 } from './grant.ts'
-import type { LoginLifetime } from './login-expiry-monitor.ts'
 
-export interface LoginSessionOptions {
+interface LoginSessionOptions {
   readonly protocol: 'native' | 'kafka'
   readonly remoteAddress: string
   readonly kafkaListener?: string | null

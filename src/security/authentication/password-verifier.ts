@@ -3,7 +3,6 @@
 
 import { ExecutorFullError, SerialExecutor } from '../../base/async/concurrency.ts'
 import { toBase64 } from '../../base/bytes.ts'
-import type { ChecksumsAndCodecs, Hashing, Mac } from '../../base/cpu.ts'
 import {
   authenticationFailed,
   buildServerFirst,
@@ -20,25 +19,21 @@ import {
   type ScramCredential,
   type ScramMechanism,
 } from '../../model/users.ts'
-import type { MetadataCache } from '../common/metadata-cache.ts'
-import { type LoginGrant, requireImage, type SaslStepResult, usersChangedError } from './grant.ts'
-
-export interface PasswordVerifierOptions {
-  readonly environment: { readonly cpu: ChecksumsAndCodecs; readonly mac: Mac; readonly hashing: Hashing }
-  readonly metadata: MetadataCache
-  /** The cluster secret, from which all nodes derive the same fake credential for an unknown user. */
-  readonly secret: Uint8Array
-  /** Brings this node's metadata up to date. */
-  readonly catchUp: () => Promise<void>
-}
+import {
+  type LoginGrant,
+  requireImage,
+  type SaslStepResult,
+  usersChangedError,
+  type VerifierContext,
+} from './grant.ts'
 
 export class PasswordVerifier {
-  readonly #options: PasswordVerifierOptions
+  readonly #context: VerifierContext
   /** One PBKDF2 at a time: log I/O needs the rest of the thread pool. */
   readonly #hashQueue = new SerialExecutor(PBKDF2_QUEUE_MAX)
 
-  constructor(options: PasswordVerifierOptions) {
-    this.#options = options
+  constructor(context: VerifierContext) {
+    this.#context = context
   }
 
   startScramExchange(
@@ -46,7 +41,7 @@ export class PasswordVerifier {
     first: ScramClientFirstMessage,
     ownNonce: string,
   ): SaslStepResult {
-    const { cpu, mac, hashing } = this.#options.environment
+    const { cpu, mac, hashing } = this.#context.environment
     const hash = SCRAM_HASHES[mechanism]
     const credential = this.#findCredential(first.user, [mechanism])
     const nonce = first.nonce + ownNonce
@@ -68,7 +63,7 @@ export class PasswordVerifier {
   }
 
   async check(user: string, password: string): Promise<LoginGrant> {
-    const { mac, hashing } = this.#options.environment
+    const { mac, hashing } = this.#context.environment
     const credential = this.#findCredential(user, SCRAM_MECHANISMS)
     const { storedKey } = await this.#hashQueue
       .run(() => keysFromPassword(hashing, SCRAM_HASHES[credential.mechanism], { ...credential, password }))
@@ -86,7 +81,7 @@ export class PasswordVerifier {
 
   /** The user's credential for the first mechanism that has one, or a fake one that matches no password. */
   #findCredential(user: string, mechanisms: readonly ScramMechanism[]): ScramCredential {
-    const { environment, metadata, secret } = this.#options
+    const { environment, metadata, secret } = this.#context
     const mechanism = mechanisms[0]!
     const label = environment.cpu.encodeUtf8(`vltava.v1 decoy ${mechanism} ${user}`)
     const salt = environment.mac.hmacSha256(secret, label).subarray(0, NEW_CREDENTIAL_PARAMS.saltBytes)
@@ -110,7 +105,7 @@ export class PasswordVerifier {
     mechanisms: readonly ScramMechanism[],
     tried: ScramCredential,
   ): Promise<VltavaError> {
-    const { environment, catchUp } = this.#options
+    const { environment, catchUp } = this.#context
     await catchUp()
     if (!environment.mac.equal(this.#findCredential(user, mechanisms).storedKey, tried.storedKey))
       return usersChangedError()

@@ -8,7 +8,7 @@ import type { Scope } from '../../model/login.ts'
 /** The JWT header {"alg":"HS256","kid":"vltava.v1"} in base64url. */
 const HEADER = 'eyJhbGciOiJIUzI1NiIsImtpZCI6InZsdGF2YS52MSJ9'
 
-export interface Claims {
+interface Claims {
   readonly sub: string
   /** Expiry as Unix time in seconds. */
   readonly exp: number

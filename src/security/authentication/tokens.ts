@@ -3,8 +3,6 @@
 //   token ends when that password changes.
 // - An operator token, which the holder of the cluster secret signs without asking the cluster.
 // - A JWT of an external identity provider.
-import type { Clock } from '../../base/clock.ts'
-import type { ChecksumsAndCodecs, Mac } from '../../base/cpu.ts'
 import { authenticationFailed } from '../../core/security/sasl-messages.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { createToken } from '../../formats/protocol/security.ts'
@@ -12,30 +10,23 @@ import { VltavaError } from '../../model/errors.ts'
 import { LOGIN_TOKEN_MAX_CHARACTERS } from '../../model/limits.ts'
 import { OPERATOR_PRINCIPAL, scopesValidationError, userNameOf } from '../../model/login.ts'
 import { type ScramCredential, userNameValidationError } from '../../model/users.ts'
-import type { MetadataCache } from '../common/metadata-cache.ts'
+import type { VerifierContext } from './grant.ts'
 import { type LoginGrant, requireImage } from './grant.ts'
 import { isClusterToken, TokenSigner } from './token-signer.ts'
 
 /** Verifies an identity provider's JWT. Throws SASL_AUTHENTICATION_FAILED or LOGIN_UNAVAILABLE. */
 export type CheckJwt = (token: string) => Promise<{ readonly user: string; readonly expiresAtMs: number }>
 
-export interface TokensOptions {
-  readonly environment: { readonly clock: Clock; readonly cpu: ChecksumsAndCodecs; readonly mac: Mac }
-  readonly metadata: MetadataCache
-  readonly secret: Uint8Array
-  /** Waits for newer metadata, in case this node has not yet seen a new user or password. */
-  readonly catchUp: () => Promise<void>
-  /** null if no identity provider is configured. */
-  readonly checkJwt: CheckJwt | null
-}
-
 export class Tokens {
-  readonly #options: TokensOptions
+  readonly #context: VerifierContext
   readonly #signer: TokenSigner
+  /** null if no identity provider is configured. */
+  readonly #checkJwt: CheckJwt | null
 
-  constructor(options: TokensOptions) {
-    this.#options = options
-    this.#signer = new TokenSigner(options.environment, options.secret)
+  constructor(context: VerifierContext, checkJwt: CheckJwt | null) {
+    this.#context = context
+    this.#checkJwt = checkJwt
+    this.#signer = new TokenSigner(context.environment, context.secret)
   }
 
   /**
@@ -46,7 +37,7 @@ export class Tokens {
     creator: LoginGrant,
     { scopes, lifetimeMs }: RequestOf<typeof createToken>,
   ): ResponseOf<typeof createToken> {
-    const { environment, metadata } = this.#options
+    const { environment, metadata } = this.#context
     const problem = scopesValidationError(scopes)
     if (problem !== null) throw new VltavaError('INVALID_REQUEST', problem)
     const { principal } = creator.login
@@ -83,7 +74,7 @@ export class Tokens {
     const grant = await (isClusterToken(token)
       ? this.#checkClusterToken(token)
       : this.#checkIdentityProviderToken(token))
-    const lateMs = this.#options.environment.clock.wallMs() - grant.expiresAtMs!
+    const lateMs = this.#context.environment.clock.wallMs() - grant.expiresAtMs!
     if (lateMs < 0) return grant
     throw authenticationFailed(
       `The token expired ${Math.ceil(lateMs / 1_000)} s ago by the clock of this node. Get a new one.`,
@@ -91,7 +82,7 @@ export class Tokens {
   }
 
   async #checkClusterToken(token: string): Promise<LoginGrant> {
-    const { metadata, catchUp } = this.#options
+    const { metadata, catchUp } = this.#context
     const claims = this.#signer.verify(token)
     if (claims === null || (claims.aud !== undefined && claims.aud !== requireImage(metadata).clusterId)) {
       throw authenticationFailed(
@@ -114,13 +105,12 @@ export class Tokens {
   }
 
   async #checkIdentityProviderToken(token: string): Promise<LoginGrant> {
-    const { checkJwt } = this.#options
-    if (checkJwt === null) {
+    if (this.#checkJwt === null) {
       throw authenticationFailed(
         'This is no token of the cluster, and the node trusts no other issuer (sasl.oauthbearer.jwks.endpoint.url).',
       )
     }
-    const { user, expiresAtMs } = await checkJwt(token)
+    const { user, expiresAtMs } = await this.#checkJwt(token)
     const problem = userNameValidationError(user)
     if (problem !== null) throw authenticationFailed(`The subject of the token cannot be a user. ${problem}`)
     return { login: { principal: `User:${user}`, scopes: null }, expiresAtMs, userCredential: null }

@@ -16,14 +16,14 @@ export interface AuditEvent {
   readonly remoteAddress: string
 }
 
-export interface FailedLogin extends AuditEvent {
+interface FailedLogin extends AuditEvent {
   /** The user name that the client sent, if any. Never a password or token. */
   readonly user: string | null
   readonly mechanism: string
   readonly reason: string
 }
 
-export interface DeniedOperation extends AuditEvent {
+interface DeniedOperation extends AuditEvent {
   readonly principal: string
   readonly api: string
   readonly operation: string

@@ -1,5 +1,8 @@
 // A quota account finds the quotas that apply to one client, charges its requests to their token buckets, and says how long it must wait.
+
 import type { Clock } from '../../base/clock.ts'
+import type { Log } from '../../base/log.ts'
+import type { ComponentSettings } from '../../core/metadata/settings/node-settings.ts'
 import {
   type QuotaBudgets,
   type QuotaUserNameResolver,
@@ -33,8 +36,11 @@ const REQUEST_BASE_COST_MICROSECONDS = 50
 /** As in Kafka, throttling for request time is capped, because a GC pause is charged to whichever request it interrupts. */
 const REQUEST_TIME_THROTTLE_MAX_MS = 1_000
 
-export interface QuotaAccountOptions {
+/** What the quotas and the connection limits of one node share. */
+export interface QuotaContext {
   readonly clock: Clock
+  readonly log: Log
+  readonly settings: ComponentSettings<'connections'>
   readonly metadata: MetadataCache
   readonly budgets: QuotaBudgets
   readonly users: QuotaUserNameResolver
@@ -46,12 +52,12 @@ type ResolvedQuotas = Readonly<Record<QuotaUsage, ResolvedQuota | null>>
 export class QuotaAccount {
   readonly principal: string
   readonly clientId: string
-  readonly #options: QuotaAccountOptions
+  readonly #context: QuotaContext
   #quotaConfigsOfCache: ReadonlyMap<string, Quota> | null = null
   #cachedQuotas: ResolvedQuotas = { produce: null, fetch: null, request: null }
 
-  constructor(options: QuotaAccountOptions, principal: string, clientId: string) {
-    this.#options = options
+  constructor(context: QuotaContext, principal: string, clientId: string) {
+    this.#context = context
     this.principal = principal
     this.clientId = clientId
   }
@@ -72,15 +78,15 @@ export class QuotaAccount {
 
   msUntilWithinQuota(quota: ResolvedQuota | null): number {
     if (quota === null) return 0
-    const nowMs = this.#options.clock.monotonicMs()
-    return this.#options.budgets.bucketFor(quota, nowMs).waitMs(nowMs)
+    const nowMs = this.#context.clock.monotonicMs()
+    return this.#context.budgets.bucketFor(quota, nowMs).waitMs(nowMs)
   }
 
   charge(usage: QuotaUsage, amount: number): void {
     const quota = this.#currentQuotas[usage]
     if (quota === null) return
-    const nowMs = this.#options.clock.monotonicMs()
-    this.#options.budgets.bucketFor(quota, nowMs).charge(amount, nowMs)
+    const nowMs = this.#context.clock.monotonicMs()
+    this.#context.budgets.bucketFor(quota, nowMs).charge(amount, nowMs)
   }
 
   /** Runs a request of either protocol and charges its time and, for a produce, `sizeBytes`. */
@@ -110,7 +116,7 @@ export class QuotaAccount {
   runAndChargeTime<T>(work: () => T): T {
     const quota = this.#currentQuotas.request
     if (quota === null) return work()
-    const { clock } = this.#options
+    const { clock } = this.#context
     const startMs = clock.monotonicMs()
     try {
       return work()
@@ -122,13 +128,13 @@ export class QuotaAccount {
   }
 
   get #currentQuotas(): ResolvedQuotas {
-    const quotaConfigsOfCache = this.#options.metadata.image?.quotas ?? null
+    const quotaConfigsOfCache = this.#context.metadata.image?.quotas ?? null
     if (quotaConfigsOfCache === null || quotaConfigsOfCache === this.#quotaConfigsOfCache)
       return this.#cachedQuotas
     // Kafka allows 32 KiB client ids. Truncate to one character over the longest quota name, so that it cannot match by accident.
     const clientId = this.clientId.slice(0, PRINCIPAL_MAX_CHARACTERS + 1)
     const client = { user: userNameOf(this.principal), clientId, ip: null }
-    const names = this.#options.users.userNameSpellings(client.user, quotaConfigsOfCache)
+    const names = this.#context.users.userNameSpellings(client.user, quotaConfigsOfCache)
     const time = resolveQuota(quotaConfigsOfCache, 'request_percentage', client, names)
     this.#quotaConfigsOfCache = quotaConfigsOfCache
     this.#cachedQuotas = {

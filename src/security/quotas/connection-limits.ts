@@ -1,18 +1,12 @@
 // Connection limits for native and Kafka clients. Cluster nodes share the port and often an IP address with clients, so a
 // connection is counted only once it is known to be a client's.
 
-import { type Log, RateLimitedLog } from '../../base/log.ts'
+import { RateLimitedLog } from '../../base/log.ts'
 import { ThrottleBudget } from '../../base/pacing.ts'
-import type { ComponentSettings } from '../../core/metadata/settings/node-settings.ts'
 import { resolveQuota } from '../../core/security/quotas.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ANONYMOUS_PRINCIPAL, type Login, OPERATOR_PRINCIPAL } from '../../model/login.ts'
-import type { QuotaAccountOptions } from './account.ts'
-
-export interface ConnectionLimitsOptions extends QuotaAccountOptions {
-  readonly log: Log
-  readonly settings: ComponentSettings<'connections'>
-}
+import type { QuotaContext } from './account.ts'
 
 interface Closable {
   onClose(callback: () => void): unknown
@@ -28,26 +22,26 @@ export class ConnectionLimits {
     'max.connection.creation.rate': 0,
     connection_creation_rate: 0,
   }
-  readonly #options: ConnectionLimitsOptions
+  readonly #context: QuotaContext
   readonly #warningLog: RateLimitedLog
   readonly #disconnects = new Set<() => void>()
   readonly #openCountByAddress = new Map<string, number>()
   readonly #openCountByUser = new Map<string, number>()
   readonly #nodeCreationRateBudget = new ThrottleBudget()
 
-  constructor(options: ConnectionLimitsOptions) {
-    this.#options = options
-    this.#warningLog = new RateLimitedLog(options)
+  constructor(context: QuotaContext) {
+    this.#context = context
+    this.#warningLog = new RateLimitedLog(context)
   }
 
   isUnderCreationRate(ip: string): boolean {
-    const nowMs = this.#options.clock.monotonicMs()
+    const nowMs = this.#context.clock.monotonicMs()
     return this.#creationRateLimits(ip, nowMs).every(([, budget]) => budget.waitMs(nowMs) === 0)
   }
 
   /** Counts a connection until it closes and charges it to the creation rates, or returns an error if it is over a limit. */
   add(connection: Closable, ip: string, disconnect: () => void): VltavaError | null {
-    const { clock, settings } = this.#options
+    const { clock, settings } = this.#context
     const open = this.#openCountByAddress.get(ip) ?? 0
     if (open >= (settings.perAddressMax ?? Number.POSITIVE_INFINITY))
       return this.#reject(
@@ -77,7 +71,7 @@ export class ConnectionLimits {
     if (principal === ANONYMOUS_PRINCIPAL || (principal === OPERATOR_PRINCIPAL && scopes === null))
       return null
     const open = this.#openCountByUser.get(principal) ?? 0
-    if (open >= (this.#options.settings.perUserMax ?? Number.POSITIVE_INFINITY))
+    if (open >= (this.#context.settings.perUserMax ?? Number.POSITIVE_INFINITY))
       return this.#reject(
         'max.connections.per.user',
         ip,
@@ -88,7 +82,7 @@ export class ConnectionLimits {
   }
 
   #creationRateLimits(ip: string, nowMs: number): readonly (readonly [LimitSettingName, ThrottleBudget])[] {
-    const { settings, metadata, budgets } = this.#options
+    const { settings, metadata, budgets } = this.#context
     this.#nodeCreationRateBudget.setRate(settings.perSecondMax, nowMs)
     const nodeRate = ['max.connection.creation.rate', this.#nodeCreationRateBudget] as const
     const client = { user: null, clientId: null, ip }

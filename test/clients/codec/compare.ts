@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { type Field, isInVersion, NO_UUID } from '../../../src/formats/kafka-wire/codec/types.ts'
+import { type Field, isInVersion, NO_UUID } from '../../../src/formats/kafka-wire/codec/schema.ts'
 import { packageFile } from '../../../src/server/package-files.ts'
 import {
   ALL_VERSIONS,

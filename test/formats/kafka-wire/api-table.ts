@@ -1,13 +1,14 @@
 // All Kafka APIs that the codec supports. Field names, order and versions match Apache Kafka 4.4.
 
-import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../../src/formats/kafka-wire/apis/acls.ts'
 import {
-  findCoordinatorApi,
-  heartbeatApi,
-  joinGroupApi,
-  leaveGroupApi,
-  syncGroupApi,
-} from '../../../src/formats/kafka-wire/apis/classic-groups.ts'
+  alterPartitionReassignmentsApi,
+  alterReplicaLogDirsApi,
+  describeLogDirsApi,
+  describeProducersApi,
+  describeQuorumApi,
+  electLeadersApi,
+  listPartitionReassignmentsApi,
+} from '../../../src/formats/kafka-wire/apis/cluster-admin.ts'
 import {
   alterConfigsApi,
   describeConfigsApi,
@@ -18,18 +19,26 @@ import {
   consumerGroupDescribeApi,
   consumerGroupHeartbeatApi,
 } from '../../../src/formats/kafka-wire/apis/consumer-groups.ts'
-import { fetchApi } from '../../../src/formats/kafka-wire/apis/fetch.ts'
 import {
-  deleteGroupsApi,
-  describeGroupsApi,
-  listGroupsApi,
-} from '../../../src/formats/kafka-wire/apis/group-admin.ts'
+  fetchApi,
+  listOffsetsApi,
+  offsetForLeaderEpochApi,
+} from '../../../src/formats/kafka-wire/apis/fetch.ts'
 import {
   offsetCommitApi,
   offsetDeleteApi,
   offsetFetchApi,
 } from '../../../src/formats/kafka-wire/apis/group-offsets.ts'
-import { listOffsetsApi, offsetForLeaderEpochApi } from '../../../src/formats/kafka-wire/apis/log-offsets.ts'
+import {
+  deleteGroupsApi,
+  describeGroupsApi,
+  findCoordinatorApi,
+  heartbeatApi,
+  joinGroupApi,
+  leaveGroupApi,
+  listGroupsApi,
+  syncGroupApi,
+} from '../../../src/formats/kafka-wire/apis/groups.ts'
 import {
   apiVersionsApi,
   describeClusterApi,
@@ -37,21 +46,23 @@ import {
   metadataApi,
 } from '../../../src/formats/kafka-wire/apis/metadata.ts'
 import { initProducerIdApi, produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
-import { describeQuorumApi } from '../../../src/formats/kafka-wire/apis/quorum.ts'
 import {
-  alterPartitionReassignmentsApi,
-  alterReplicaLogDirsApi,
-  describeLogDirsApi,
-  describeProducersApi,
-  electLeadersApi,
-  listPartitionReassignmentsApi,
-} from '../../../src/formats/kafka-wire/apis/replicas.ts'
-import { saslAuthenticateApi, saslHandshakeApi } from '../../../src/formats/kafka-wire/apis/sasl.ts'
-import { shareAcknowledgeApi, shareFetchApi } from '../../../src/formats/kafka-wire/apis/share-fetch.ts'
+  alterClientQuotasApi,
+  alterUserScramCredentialsApi,
+  createAclsApi,
+  deleteAclsApi,
+  describeAclsApi,
+  describeClientQuotasApi,
+  describeUserScramCredentialsApi,
+  saslAuthenticateApi,
+  saslHandshakeApi,
+} from '../../../src/formats/kafka-wire/apis/security.ts'
 import {
   alterShareGroupOffsetsApi,
   deleteShareGroupOffsetsApi,
   describeShareGroupOffsetsApi,
+  shareAcknowledgeApi,
+  shareFetchApi,
   shareGroupDescribeApi,
   shareGroupHeartbeatApi,
 } from '../../../src/formats/kafka-wire/apis/share-groups.ts'
@@ -62,23 +73,15 @@ import {
   deleteTopicsApi,
 } from '../../../src/formats/kafka-wire/apis/topics.ts'
 import {
-  describeTransactionsApi,
-  listTransactionsApi,
-  writeTxnMarkersApi,
-} from '../../../src/formats/kafka-wire/apis/transaction-admin.ts'
-import {
   addOffsetsToTxnApi,
   addPartitionsToTxnApi,
+  describeTransactionsApi,
   endTxnApi,
+  listTransactionsApi,
   txnOffsetCommitApi,
+  writeTxnMarkersApi,
 } from '../../../src/formats/kafka-wire/apis/transactions.ts'
-import {
-  alterClientQuotasApi,
-  alterUserScramCredentialsApi,
-  describeClientQuotasApi,
-  describeUserScramCredentialsApi,
-} from '../../../src/formats/kafka-wire/apis/users.ts'
-import type { KafkaApi } from '../../../src/formats/kafka-wire/codec/api.ts'
+import type { KafkaApi } from '../../../src/formats/kafka-wire/codec/schema.ts'
 
 const APIS: readonly KafkaApi[] = [
   produceApi,

@@ -4,13 +4,15 @@ import { createHash, createHmac, pbkdf2Sync } from 'node:crypto'
 import kafkajs from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { BrokerNode } from '../../../src/broker/broker-node.ts'
-import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../../src/formats/kafka-wire/apis/acls.ts'
 import {
   alterClientQuotasApi,
   alterUserScramCredentialsApi,
+  createAclsApi,
+  deleteAclsApi,
+  describeAclsApi,
   describeClientQuotasApi,
   describeUserScramCredentialsApi,
-} from '../../../src/formats/kafka-wire/apis/users.ts'
+} from '../../../src/formats/kafka-wire/apis/security.ts'
 import { describeSecurityMetadata } from '../../../src/kafka/admin/entries.ts'
 import { ACL_OPERATIONS, ACL_RESOURCES } from '../../../src/model/acls.ts'
 import type { NodeServer } from '../../../src/server/node-server.ts'

@@ -2,6 +2,15 @@
 import kafkajs from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import {
+  alterPartitionReassignmentsApi,
+  alterReplicaLogDirsApi,
+  describeLogDirsApi,
+  describeProducersApi,
+  describeQuorumApi,
+  electLeadersApi,
+  listPartitionReassignmentsApi,
+} from '../../../src/formats/kafka-wire/apis/cluster-admin.ts'
+import {
   alterConfigsApi,
   describeConfigsApi,
   incrementalAlterConfigsApi,
@@ -10,22 +19,13 @@ import {
   describeClusterApi,
   describeTopicPartitionsApi,
 } from '../../../src/formats/kafka-wire/apis/metadata.ts'
-import { describeQuorumApi } from '../../../src/formats/kafka-wire/apis/quorum.ts'
-import {
-  alterPartitionReassignmentsApi,
-  alterReplicaLogDirsApi,
-  describeLogDirsApi,
-  describeProducersApi,
-  electLeadersApi,
-  listPartitionReassignmentsApi,
-} from '../../../src/formats/kafka-wire/apis/replicas.ts'
 import {
   createPartitionsApi,
   createTopicsApi,
   deleteRecordsApi,
   deleteTopicsApi,
 } from '../../../src/formats/kafka-wire/apis/topics.ts'
-import { NO_UUID } from '../../../src/formats/kafka-wire/codec/types.ts'
+import { NO_UUID } from '../../../src/formats/kafka-wire/codec/schema.ts'
 import { KAFKA_ADMIN_ENTRIES_MAX } from '../../../src/model/limits.ts'
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
 import { KafkaSocket, type Received } from '../kafka-socket.ts'

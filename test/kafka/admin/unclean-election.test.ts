@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { electLeadersApi } from '../../../src/formats/kafka-wire/apis/replicas.ts'
+import { electLeadersApi } from '../../../src/formats/kafka-wire/apis/cluster-admin.ts'
 import { VirtualKafka } from '../transactions/virtual-kafka.ts'
 
 describe('ElectLeaders', () => {

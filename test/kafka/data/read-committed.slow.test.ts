@@ -1,11 +1,12 @@
 // Broker 1 leads every partition and reads from files. Broker 2 follows, in another rack, and reads from memory.
+
 import { createRequire } from 'node:module'
 import kafkajs from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import type { Client } from '../../../src/client/client.ts'
 import { createClient } from '../../../src/client/node.ts'
-import { listOffsetsApi } from '../../../src/formats/kafka-wire/apis/log-offsets.ts'
+import { listOffsetsApi } from '../../../src/formats/kafka-wire/apis/fetch.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
 import type { NodeServer } from '../../../src/server/node-server.ts'
 import { FIRST_TIMESTAMP_MS, producerIdFor, randomScript, ScriptedLog } from '../../broker/scripted-log.ts'

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { consumerGroupDescribeApi } from '../../../src/formats/kafka-wire/apis/consumer-groups.ts'
-import { deleteGroupsApi, describeGroupsApi } from '../../../src/formats/kafka-wire/apis/group-admin.ts'
 import { offsetDeleteApi, offsetFetchApi } from '../../../src/formats/kafka-wire/apis/group-offsets.ts'
+import { deleteGroupsApi, describeGroupsApi } from '../../../src/formats/kafka-wire/apis/groups.ts'
 import { groupId } from '../../broker/groups/wired-group.ts'
 import { connectDuringCreation } from './first-group.ts'
 import type { KafkaGroup } from './kafka-group.ts'

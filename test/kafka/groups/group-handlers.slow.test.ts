@@ -2,25 +2,23 @@
 import { describe, expect, it, vi } from 'vitest'
 import { GroupShard } from '../../../src/broker/groups/group-shard.ts'
 import {
-  findCoordinatorApi,
-  joinGroupApi,
-  leaveGroupApi,
-  syncGroupApi,
-} from '../../../src/formats/kafka-wire/apis/classic-groups.ts'
-import {
   consumerGroupDescribeApi,
   consumerGroupHeartbeatApi,
 } from '../../../src/formats/kafka-wire/apis/consumer-groups.ts'
-import {
-  deleteGroupsApi,
-  describeGroupsApi,
-  listGroupsApi,
-} from '../../../src/formats/kafka-wire/apis/group-admin.ts'
 import {
   offsetCommitApi,
   offsetDeleteApi,
   offsetFetchApi,
 } from '../../../src/formats/kafka-wire/apis/group-offsets.ts'
+import {
+  deleteGroupsApi,
+  describeGroupsApi,
+  findCoordinatorApi,
+  joinGroupApi,
+  leaveGroupApi,
+  listGroupsApi,
+  syncGroupApi,
+} from '../../../src/formats/kafka-wire/apis/groups.ts'
 import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
 import { expectRefusal, groupId, WiredGroup } from '../../broker/groups/wired-group.ts'
 import { ASSIGNMENT, JOIN, JOIN_848, KafkaGroup, SUBSCRIPTION } from './kafka-group.ts'

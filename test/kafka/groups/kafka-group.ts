@@ -1,18 +1,13 @@
 // Kafka's requests to the group "billing" of a virtual cluster: through the codec and the handlers, without a socket.
 import { concatBytes } from '../../../src/base/bytes.ts'
 import type { BrokerNode } from '../../../src/broker/broker-node.ts'
-import {
-  heartbeatApi,
-  joinGroupApi,
-  syncGroupApi,
-} from '../../../src/formats/kafka-wire/apis/classic-groups.ts'
 import { consumerGroupHeartbeatApi } from '../../../src/formats/kafka-wire/apis/consumer-groups.ts'
 import {
   encodeAssignment,
   encodeSubscription,
 } from '../../../src/formats/kafka-wire/apis/consumer-protocol.ts'
 import { offsetCommitApi } from '../../../src/formats/kafka-wire/apis/group-offsets.ts'
-import type { KafkaApi } from '../../../src/formats/kafka-wire/codec/api.ts'
+import { heartbeatApi, joinGroupApi, syncGroupApi } from '../../../src/formats/kafka-wire/apis/groups.ts'
 import {
   decodeRequest,
   decodeRequestHeader,
@@ -20,7 +15,8 @@ import {
   encodeRequest,
   encodeResponse,
 } from '../../../src/formats/kafka-wire/codec/frame.ts'
-import { addClassicGroupHandlers } from '../../../src/kafka/groups/classic-handlers.ts'
+import type { KafkaApi } from '../../../src/formats/kafka-wire/codec/schema.ts'
+import { addClassicGroupHandlers } from '../../../src/kafka/groups/classic-groups.ts'
 import { addConsumerHeartbeatHandler } from '../../../src/kafka/groups/consumer-heartbeats.ts'
 import { addFindCoordinatorHandler } from '../../../src/kafka/groups/find-coordinator.ts'
 import { addGroupAdminHandlers } from '../../../src/kafka/groups/group-admin.ts'
@@ -62,7 +58,7 @@ export class KafkaGroup implements KafkaClientConnection, KafkaRouter {
     this.#broker = node.server!.broker!
     addFindCoordinatorHandler(this)
     addClassicGroupHandlers(this, this.#broker)
-    addConsumerHeartbeatHandler(this, this.#broker)
+    addConsumerHeartbeatHandler(this)
     addOffsetHandlers(this)
     addGroupAdminHandlers(this)
   }

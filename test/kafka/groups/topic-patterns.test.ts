@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { TopicPatterns } from '../../../src/kafka/groups/topic-patterns.ts'
+import { TopicPatterns } from '../../../src/kafka/groups/consumer-heartbeats.ts'
 
 it('SEC-51: a pattern that would backtrack for ever -> ends; one that compiles to a huge program -> refused', async () => {
   const patterns = new TopicPatterns()

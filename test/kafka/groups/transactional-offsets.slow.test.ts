@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { joinGroupApi } from '../../../src/formats/kafka-wire/apis/classic-groups.ts'
 import { offsetFetchApi } from '../../../src/formats/kafka-wire/apis/group-offsets.ts'
+import { joinGroupApi } from '../../../src/formats/kafka-wire/apis/groups.ts'
 import { txnOffsetCommitApi } from '../../../src/formats/kafka-wire/apis/transactions.ts'
 import { groupId, WiredGroup } from '../../broker/groups/wired-group.ts'
 import { WiredTransaction } from '../../broker/groups/wired-transaction.ts'

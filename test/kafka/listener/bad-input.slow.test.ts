@@ -2,9 +2,12 @@ import { once } from 'node:events'
 import { connect as connectTls } from 'node:tls'
 import { beforeEach, describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
-import { findCoordinatorApi } from '../../../src/formats/kafka-wire/apis/classic-groups.ts'
-import { fetchApi } from '../../../src/formats/kafka-wire/apis/fetch.ts'
-import { listOffsetsApi, offsetForLeaderEpochApi } from '../../../src/formats/kafka-wire/apis/log-offsets.ts'
+import {
+  fetchApi,
+  listOffsetsApi,
+  offsetForLeaderEpochApi,
+} from '../../../src/formats/kafka-wire/apis/fetch.ts'
+import { findCoordinatorApi } from '../../../src/formats/kafka-wire/apis/groups.ts'
 import { apiVersionsApi, metadataApi } from '../../../src/formats/kafka-wire/apis/metadata.ts'
 import { produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
 import { encodeRequest } from '../../../src/formats/kafka-wire/codec/frame.ts'

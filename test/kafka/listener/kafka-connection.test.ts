@@ -35,11 +35,9 @@ class Rig implements FrameStream {
     brokerAddress: { host: 'broker', port: 1 },
     listener: { protocol: 'kafka', name: null, isDefault: true },
     onReject: ({ looksLike }) => this.refusals.push(looksLike),
-    dispatch: {
-      serve: (frame) => {
-        this.begun.push({ ...deferred<Uint8Array[]>(), key: frame[1]! })
-        return this.begun.at(-1)!.promise
-      },
+    serve: (frame) => {
+      this.begun.push({ ...deferred<Uint8Array[]>(), key: frame[1]! })
+      return this.begun.at(-1)!.promise
     },
   })
   handlers!: FrameHandlers

@@ -4,8 +4,11 @@ import { ScramClient } from '../../../src/client/common/scram-client.ts'
 import { type Client, createClient } from '../../../src/client/node.ts'
 import { buildClientFirst, buildOAuthBearerMessage } from '../../../src/core/security/sasl-messages.ts'
 import { apiVersionsApi, metadataApi } from '../../../src/formats/kafka-wire/apis/metadata.ts'
-import { saslAuthenticateApi, saslHandshakeApi } from '../../../src/formats/kafka-wire/apis/sasl.ts'
-import { alterUserScramCredentialsApi } from '../../../src/formats/kafka-wire/apis/users.ts'
+import {
+  alterUserScramCredentialsApi,
+  saslAuthenticateApi,
+  saslHandshakeApi,
+} from '../../../src/formats/kafka-wire/apis/security.ts'
 import { TcpListenerFactory } from '../../../src/io/net/node/frame-listener.ts'
 import { HELLO_TIMEOUT_MS } from '../../../src/model/limits.ts'
 import { operatorToken } from '../../../src/server/security/operator-token.ts'

@@ -6,7 +6,7 @@ import {
   shareGroupDescribeApi,
   shareGroupHeartbeatApi,
 } from '../../../src/formats/kafka-wire/apis/share-groups.ts'
-import { NO_UUID } from '../../../src/formats/kafka-wire/codec/types.ts'
+import { NO_UUID } from '../../../src/formats/kafka-wire/codec/schema.ts'
 import { batchOf, record } from '../../formats/record/batches.ts'
 import { RuledCluster, ruleOf } from '../../security/acl/ruled-cluster.ts'
 import { produceOf } from '../data/calls.ts'

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { toAcknowledgements } from '../../../src/kafka/share/acknowledgement-batches.ts'
+import { toAcknowledgements } from '../../../src/kafka/share/share-partitions.ts'
 import { SHARE_LOCKS_MAX } from '../../../src/model/limits.ts'
 import { ACKNOWLEDGE_TYPES } from '../../../src/model/queues/share-state.ts'
 import { errorOf } from '../../formats/record/batches.ts'

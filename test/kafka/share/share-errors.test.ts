@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { wireError } from '../../../src/formats/protocol/api.ts'
-import { toFetchError } from '../../../src/kafka/share/share-errors.ts'
+import { toFetchError } from '../../../src/kafka/share/share-partitions.ts'
 import { ERRORS, type ErrorName } from '../../../src/model/errors.ts'
 
 /** The codes for which ShareFetchCollector of Kafka 4.4 has a rule. */

@@ -7,7 +7,7 @@ import {
   deleteGroupsApi,
   describeGroupsApi,
   listGroupsApi,
-} from '../../../src/formats/kafka-wire/apis/group-admin.ts'
+} from '../../../src/formats/kafka-wire/apis/groups.ts'
 import {
   alterShareGroupOffsetsApi,
   deleteShareGroupOffsetsApi,

@@ -1,4 +1,4 @@
-import { findCoordinatorApi } from '../../../src/formats/kafka-wire/apis/classic-groups.ts'
+import { findCoordinatorApi } from '../../../src/formats/kafka-wire/apis/groups.ts'
 import { produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'

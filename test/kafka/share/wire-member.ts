@@ -1,7 +1,10 @@
 // A member of a share group that is driven request by request.
 import { expect } from 'vitest'
-import { shareAcknowledgeApi, shareFetchApi } from '../../../src/formats/kafka-wire/apis/share-fetch.ts'
-import { shareGroupHeartbeatApi } from '../../../src/formats/kafka-wire/apis/share-groups.ts'
+import {
+  shareAcknowledgeApi,
+  shareFetchApi,
+  shareGroupHeartbeatApi,
+} from '../../../src/formats/kafka-wire/apis/share-groups.ts'
 import type { TopicId } from '../../../src/model/ids.ts'
 import type { Received, Sent } from '../kafka-socket.ts'
 import type { Caller } from '../transactions/wire-producer.ts'

@@ -1,11 +1,11 @@
 import { afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
 import { TransactionVerifier } from '../../../src/broker/coordinator-runtime/transaction-verifier.ts'
-import { describeProducersApi } from '../../../src/formats/kafka-wire/apis/replicas.ts'
+import { describeProducersApi } from '../../../src/formats/kafka-wire/apis/cluster-admin.ts'
 import {
   describeTransactionsApi,
   listTransactionsApi,
   writeTxnMarkersApi,
-} from '../../../src/formats/kafka-wire/apis/transaction-admin.ts'
+} from '../../../src/formats/kafka-wire/apis/transactions.ts'
 import { loadRegexEngine } from '../../../src/kafka/serving/regex.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import type { Sent } from '../kafka-socket.ts'

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
-import { LateEndDetector } from '../../../src/kafka/transactions/late-end-detector.ts'
+import type { Clock } from '../../../src/base/clock.ts'
+import { LateEndDetector } from '../../../src/kafka/transactions/producer-requests.ts'
 import { KAFKA_TRACKED_PRODUCER_EPOCHS_MAX } from '../../../src/model/limits.ts'
 
 const PRODUCER = { producerId: 0, producerEpoch: 0 }
@@ -7,7 +8,7 @@ const PRODUCER = { producerId: 0, producerEpoch: 0 }
 /** Each step is a connection's letter and its request. A connection opens at its first step. */
 function replay(steps: string) {
   let nowMs = 0
-  const detector = new LateEndDetector({ monotonicMs: () => nowMs })
+  const detector = new LateEndDetector({ monotonicMs: () => nowMs } as Clock)
   const connections: Record<string, { readonly openedAtMs: number }> = {}
   for (const step of steps.split(', ')) {
     const [name, request] = step.split(' ') as [string, 'open' | 'init' | 'add' | 'end']

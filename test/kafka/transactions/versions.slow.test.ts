@@ -1,6 +1,6 @@
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { findCoordinatorApi } from '../../../src/formats/kafka-wire/apis/classic-groups.ts'
 import { offsetFetchApi } from '../../../src/formats/kafka-wire/apis/group-offsets.ts'
+import { findCoordinatorApi } from '../../../src/formats/kafka-wire/apis/groups.ts'
 import { initProducerIdApi, produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
 import {
   addPartitionsToTxnApi,

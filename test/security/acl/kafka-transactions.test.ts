@@ -1,13 +1,11 @@
 // Requests that name both allowed and denied resources. every-api.slow.test.ts covers those that are denied as a whole.
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
-import { findCoordinatorApi } from '../../../src/formats/kafka-wire/apis/classic-groups.ts'
+import { findCoordinatorApi } from '../../../src/formats/kafka-wire/apis/groups.ts'
 import { produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
 import {
+  addPartitionsToTxnApi,
   describeTransactionsApi,
   listTransactionsApi,
-} from '../../../src/formats/kafka-wire/apis/transaction-admin.ts'
-import {
-  addPartitionsToTxnApi,
   txnOffsetCommitApi,
 } from '../../../src/formats/kafka-wire/apis/transactions.ts'
 import { batchOf, record } from '../../formats/record/batches.ts'

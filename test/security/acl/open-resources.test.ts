@@ -1,6 +1,6 @@
 // An anonymous client of both protocols at 127.0.0.1, on a node with allow.everyone.if.no.acl.found.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { createAclsApi, describeAclsApi } from '../../../src/formats/kafka-wire/apis/acls.ts'
+import { createAclsApi, describeAclsApi } from '../../../src/formats/kafka-wire/apis/security.ts'
 import { describePermissions } from '../../../src/formats/protocol/security.ts'
 import { APIS } from '../../../src/formats/protocol/wire/api-table.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'

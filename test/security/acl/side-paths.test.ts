@@ -4,8 +4,8 @@ import {
   consumerGroupDescribeApi,
   consumerGroupHeartbeatApi,
 } from '../../../src/formats/kafka-wire/apis/consumer-groups.ts'
-import { describeGroupsApi, listGroupsApi } from '../../../src/formats/kafka-wire/apis/group-admin.ts'
 import { offsetFetchApi } from '../../../src/formats/kafka-wire/apis/group-offsets.ts'
+import { describeGroupsApi, listGroupsApi } from '../../../src/formats/kafka-wire/apis/groups.ts'
 import { describeTopicPartitionsApi, metadataApi } from '../../../src/formats/kafka-wire/apis/metadata.ts'
 import { produceApi } from '../../../src/formats/kafka-wire/apis/produce.ts'
 import { deleteTopicsApi } from '../../../src/formats/kafka-wire/apis/topics.ts'

@@ -1,6 +1,5 @@
 // The requests with which Kafka's admin clients read and change configs.
-import { defineKafkaApi } from '../codec/api.ts'
-import { array, bool, int8, int16, int32, list, nullable, string } from '../codec/types.ts'
+import { array, bool, defineKafkaApi, int8, int16, int32, list, nullable, string } from '../codec/schema.ts'
 
 export const describeConfigsApi = defineKafkaApi({
   key: 32,

@@ -1,6 +1,17 @@
 // The consumer group protocol of KIP-848. Members send the heartbeat to their coordinator, and admin clients describe the group there.
-import { defineKafkaApi } from '../codec/api.ts'
-import { array, bool, int8, int16, int32, list, nullable, string, struct, uuid } from '../codec/types.ts'
+import {
+  array,
+  bool,
+  defineKafkaApi,
+  int8,
+  int16,
+  int32,
+  list,
+  nullable,
+  string,
+  struct,
+  uuid,
+} from '../codec/schema.ts'
 
 export const assignmentWithTopicNames = struct({
   topicPartitions: list({ topicId: uuid(), topicName: string(), partitions: array(int32()) }),

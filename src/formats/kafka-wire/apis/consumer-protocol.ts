@@ -14,7 +14,7 @@ import {
   nullable,
   string,
   struct,
-} from '../codec/types.ts'
+} from '../codec/schema.ts'
 
 const VERSION = struct({ version: int16() })
 

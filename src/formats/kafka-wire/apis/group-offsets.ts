@@ -1,8 +1,8 @@
 // The requests with which Kafka's consumers and admin clients commit, read and delete a group's offsets at its coordinator.
-import { defineKafkaApi } from '../codec/api.ts'
 import {
   array,
   bool,
+  defineKafkaApi,
   int16,
   int32,
   int64,
@@ -11,7 +11,7 @@ import {
   string,
   UNREACHABLE_VERSION,
   uuid,
-} from '../codec/types.ts'
+} from '../codec/schema.ts'
 
 /** OffsetCommit and OffsetFetch identify topics by id from this version, and by name before it. */
 export const OFFSET_TOPIC_IDS_VERSION = 10

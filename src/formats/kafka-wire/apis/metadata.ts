@@ -1,8 +1,8 @@
 // The requests with which Kafka's clients ask any broker for its API versions, and for the brokers, topics and leaders of the cluster.
-import { defineKafkaApi } from '../codec/api.ts'
 import {
   array,
   bool,
+  defineKafkaApi,
   int8,
   int16,
   int32,
@@ -12,7 +12,7 @@ import {
   string,
   struct,
   uuid,
-} from '../codec/types.ts'
+} from '../codec/schema.ts'
 
 export const apiVersionsApi = defineKafkaApi({
   key: 18,

@@ -1,6 +1,16 @@
 // The requests with which Kafka's producers get a producer id, and write records to partition leaders.
-import { defineKafkaApi } from '../codec/api.ts'
-import { int16, int32, int64, list, nullable, records, string, struct, uuid } from '../codec/types.ts'
+import {
+  defineKafkaApi,
+  int16,
+  int32,
+  int64,
+  list,
+  nullable,
+  records,
+  string,
+  struct,
+  uuid,
+} from '../codec/schema.ts'
 
 /** Produce identifies topics by id from this version, and by name before it. */
 export const PRODUCE_TOPIC_IDS_VERSION = 13

@@ -1,6 +1,17 @@
 // The requests with which Kafka's admin clients create, grow and delete topics, and delete records.
-import { defineKafkaApi } from '../codec/api.ts'
-import { array, bool, int8, int16, int32, int64, list, nullable, string, uuid } from '../codec/types.ts'
+import {
+  array,
+  bool,
+  defineKafkaApi,
+  int8,
+  int16,
+  int32,
+  int64,
+  list,
+  nullable,
+  string,
+  uuid,
+} from '../codec/schema.ts'
 
 export const createTopicsApi = defineKafkaApi({
   key: 19,

@@ -2,7 +2,7 @@
 import { toBase64Url, viewOf } from '../../../base/bytes.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { KAFKA_ELEMENTS_MAX } from '../../../model/limits.ts'
-import { type Decoded, type Field, isInVersion, STRING_MAX_BYTES, UUID_BYTES } from './types.ts'
+import { type Decoded, type Field, isInVersion, STRING_MAX_BYTES, UUID_BYTES } from './schema.ts'
 
 /** As in Java, malformed UTF-8 becomes U+FFFD and a byte order mark is kept. */
 const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true })

@@ -1,7 +1,7 @@
 // Encodes a message of Kafka's protocol by walking its schema, a tree of `Field`s. Flexible versions (KIP-482) have varint lengths and
 // tagged fields. The encoder returns a list of buffers, so that record batches reach the socket without a copy.
 import { concatBytes, fromBase64Url, totalBytes, viewOf } from '../../../base/bytes.ts'
-import { type Encodable, type Field, isInVersion, STRING_MAX_BYTES } from './types.ts'
+import { type Encodable, type Field, isInVersion, STRING_MAX_BYTES } from './schema.ts'
 
 const UTF8 = new TextEncoder()
 /** Fits a Produce or Fetch response for a dozen partitions, which then needs only one allocation. */

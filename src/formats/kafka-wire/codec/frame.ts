@@ -1,10 +1,20 @@
 // Kafka's framing: `int32 size | header | body`. Decoders take the bytes after the size; encoders write the size too.
 // Decoders throw VltavaError INVALID_REQUEST and, like Kafka's broker, ignore trailing bytes.
 import { totalBytes, viewOf } from '../../../base/bytes.ts'
-import type { KafkaApi, RequestOf, ResponseOf } from './api.ts'
 import { Decoder } from './decode.ts'
 import { Encoder } from './encode.ts'
-import { type Decoded, type Encodable, int16, int32, nullable, string, struct } from './types.ts'
+import {
+  type Decoded,
+  type Encodable,
+  int16,
+  int32,
+  type KafkaApi,
+  nullable,
+  type RequestOf,
+  type ResponseOf,
+  string,
+  struct,
+} from './schema.ts'
 
 const FRAME_SIZE_BYTES = 4
 const API_VERSIONS_KEY = 18

@@ -13,7 +13,7 @@ import {
 import { causeOf } from '../../../../src/core/metadata/decisions/decision.ts'
 import { topicConfigOf } from '../../../../src/core/metadata/settings/topic-configs.ts'
 import { DEFAULT_TARGETS, topicDefaultsOf } from '../../../../src/core/metadata/settings/topic-defaults.ts'
-import { topicSynonyms } from '../../../../src/kafka/admin/config-synonyms.ts'
+import { topicSynonyms } from '../../../../src/kafka/admin/config-mapping.ts'
 import { apply, clusterOf, contextOf, decided, id128 } from '../cluster-fixture.ts'
 
 const EMPTY = clusterOf([1, 2])

@@ -1,16 +1,14 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { concatBytes, viewOf } from '../../../../src/base/bytes.ts'
-import { joinGroupApi } from '../../../../src/formats/kafka-wire/apis/classic-groups.ts'
 import {
   decodeSubscription,
   encodeSubscription,
 } from '../../../../src/formats/kafka-wire/apis/consumer-protocol.ts'
 import { fetchApi } from '../../../../src/formats/kafka-wire/apis/fetch.ts'
-import { deleteGroupsApi } from '../../../../src/formats/kafka-wire/apis/group-admin.ts'
+import { deleteGroupsApi, joinGroupApi } from '../../../../src/formats/kafka-wire/apis/groups.ts'
 import { apiVersionsApi, metadataApi } from '../../../../src/formats/kafka-wire/apis/metadata.ts'
 import { initProducerIdApi, produceApi } from '../../../../src/formats/kafka-wire/apis/produce.ts'
-import type { KafkaApi, RequestOf } from '../../../../src/formats/kafka-wire/codec/api.ts'
 import {
   decodeRequest,
   decodeRequestHeader,
@@ -18,7 +16,7 @@ import {
   encodeRequest,
   encodeResponse,
 } from '../../../../src/formats/kafka-wire/codec/frame.ts'
-import { NO_UUID } from '../../../../src/formats/kafka-wire/codec/types.ts'
+import { type KafkaApi, NO_UUID, type RequestOf } from '../../../../src/formats/kafka-wire/codec/schema.ts'
 import { VltavaError } from '../../../../src/model/errors.ts'
 import { KAFKA_ELEMENTS_MAX } from '../../../../src/model/limits.ts'
 import { ALL_VERSIONS, samplesOf } from './samples.ts'

@@ -1,9 +1,8 @@
 // Seeded messages for every version of every API.
 import fc from 'fast-check'
 import { toBase64Url } from '../../../../src/base/bytes.ts'
-import type { KafkaApi } from '../../../../src/formats/kafka-wire/codec/api.ts'
 import { Encoder } from '../../../../src/formats/kafka-wire/codec/encode.ts'
-import { type Field, isInVersion } from '../../../../src/formats/kafka-wire/codec/types.ts'
+import { type Field, isInVersion, type KafkaApi } from '../../../../src/formats/kafka-wire/codec/schema.ts'
 import { KAFKA_APIS } from '../api-table.ts'
 
 export type Message = Record<string, unknown>

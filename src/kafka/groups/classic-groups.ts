@@ -1,6 +1,5 @@
-// Handlers for Kafka's classic group protocol: JoinGroup, SyncGroup, Heartbeat and LeaveGroup. Member metadata is copied, since a
-// subarray would keep the whole request in memory.
-
+// Serves Kafka's classic group protocol: JoinGroup, SyncGroup, Heartbeat and LeaveGroup. Member metadata is copied, since a subarray would
+// keep the whole request in memory.
 import { RateLimitedLog } from '../../base/log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { JoinRequest, MemberGeneration } from '../../core/groups/classic-group.ts'
@@ -9,17 +8,21 @@ import {
   joinGroupApi,
   leaveGroupApi,
   syncGroupApi,
-} from '../../formats/kafka-wire/apis/classic-groups.ts'
-import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+} from '../../formats/kafka-wire/apis/groups.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import { type ErrorName, VltavaError } from '../../model/errors.ts'
 import { MEMBERS_PER_GROUP_MAX, PROTOCOLS_PER_MEMBER_MAX } from '../../model/limits.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
-import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import { KAFKA_ERRORS, toGroupError } from '../serving/kafka-errors.ts'
 import { type Policy, perRequestOn } from '../serving/policy.ts'
-import { toGroupError } from './group-errors.ts'
-import { type GroupApi, whenGroupLoaded } from './group-loading.ts'
-import { checkName, newMemberId, sanitizeClientLabel } from './member-names.ts'
+import {
+  checkName,
+  type GroupApi,
+  newMemberId,
+  sanitizeClientLabel,
+  whenGroupLoaded,
+} from './group-requests.ts'
 
 /** Errors that need an operator. They are logged because the responses have no error message field. */
 const LOGGED_ERRORS: readonly ErrorName[] = [

@@ -1,8 +1,9 @@
-// Serves Kafka's ShareGroupDescribe, DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets (KIP-932). The start
-// offsets of a group can be changed only while it has no members.
+// Serves Kafka's requests about share groups (KIP-932), which Vltava calls queues: ShareGroupHeartbeat, ShareGroupDescribe,
+// DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets. The start offsets of a group can be changed only while it
+// has no members.
 
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import type { TopicImage } from '../../core/metadata/cluster-image.ts'
+import { findTopic, type TopicImage } from '../../core/metadata/cluster-image.ts'
 import {
   alterShareGroupOffsetsApi,
   deleteShareGroupOffsetsApi,
@@ -10,28 +11,28 @@ import {
   shareGroupDescribeApi,
   shareGroupHeartbeatApi,
 } from '../../formats/kafka-wire/apis/share-groups.ts'
-import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/api.ts'
+import type { RequestOf, ResponseOf } from '../../formats/kafka-wire/codec/schema.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
 import { unfinishedCount } from '../../model/queues/share-state.ts'
 import { ACTIONS } from '../../security/acl/actions.ts'
 import type { Permissions } from '../../security/acl/permissions.ts'
-import { checkPartitionsCount } from '../data/request-bounds.ts'
 import { KAFKA_GROUP_STATE_NAMES, mapDistinctGroups } from '../groups/group-admin.ts'
-import { toGroupError } from '../groups/group-errors.ts'
 import {
-  checkDescribable,
+  checkName,
+  heartbeatPolicy,
+  sanitizeClientLabel,
   splitAuthorizedGroups,
   whenGroupLoaded,
   whenGroupsLoaded,
   withAuthorizedOperations,
-} from '../groups/group-loading.ts'
-import { checkName, sanitizeClientLabel } from '../groups/member-names.ts'
+} from '../groups/group-requests.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
-import { KAFKA_ERRORS, type KafkaError } from '../serving/kafka-errors.ts'
+import { ALL_OPERATIONS } from '../serving/cluster-view.ts'
+import { KAFKA_ERRORS, type KafkaError, toGroupError } from '../serving/kafka-errors.ts'
 import { type Policy, type PolicyCall, policy, splitAuthorized, toErrorFields } from '../serving/policy.ts'
-import { ALL_OPERATIONS, findTopic } from '../serving/topics.ts'
+import { checkPartitionsCount } from '../serving/request-bounds.ts'
 
 type ShareGroups = BrokerNode['groups']['shareGroups']
 type TopicProgress = Awaited<ReturnType<ShareGroups['describeProgress']>>['topics'][number]
@@ -49,7 +50,7 @@ const UNKNOWN_PARTITION: KafkaError = {
 }
 
 export function addShareGroupHandlers(router: KafkaRouter): void {
-  router.handle(shareGroupHeartbeatApi, heartbeatPolicy, whenGroupLoaded(handleShareHeartbeat))
+  router.handle(shareGroupHeartbeatApi, heartbeatPolicy(), whenGroupLoaded(handleShareHeartbeat))
   router.handle(
     shareGroupDescribeApi,
     shareGroupDescribePolicy,
@@ -64,14 +65,7 @@ export function addShareGroupHandlers(router: KafkaRouter): void {
   router.handle(deleteShareGroupOffsetsApi, deleteOffsetsPolicy, whenGroupLoaded(deleteShareOffsets))
 }
 
-const heartbeatPolicy: Policy<typeof shareGroupHeartbeatApi> = policy(
-  ACTIONS.consumeInGroup,
-  ({ request, check, permissions, serve }) => {
-    const denial = check(request.groupId) ?? checkDescribable(permissions, request.subscribedTopicNames ?? [])
-    return denial === null ? serve() : toErrorFields(denial)
-  },
-)
-
+/** With a heartbeat, a member joins a share group, stays in it, or leaves it. */
 async function handleShareHeartbeat({
   broker: {
     groups: { shareGroups },
@@ -273,7 +267,7 @@ async function alterShareOffsets({
       const topic = findTopic(image, topicName)
       const results = partitions.map(({ partitionIndex: partition, startOffset }) => {
         const error = checkReset(topic, partition, startOffset)
-        if (topic !== null && error === null)
+        if (topic !== undefined && error === null)
           resets.set(partitionKey(topic.topicId, partition), {
             topicId: topic.topicId,
             partition,
@@ -295,7 +289,11 @@ async function alterShareOffsets({
   }
 }
 
-function checkReset(topic: TopicImage | null, partition: number, startOffset: number): KafkaError | null {
+function checkReset(
+  topic: TopicImage | undefined,
+  partition: number,
+  startOffset: number,
+): KafkaError | null {
   if (topic?.partitions[partition] === undefined) return UNKNOWN_PARTITION
   if (startOffset >= 0 && Number.isSafeInteger(startOffset)) return null
   return {

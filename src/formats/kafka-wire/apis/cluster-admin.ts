@@ -1,6 +1,19 @@
-// The requests with which Kafka's admin clients inspect replicas and their producers, elect leaders, and reassign partitions.
-import { defineKafkaApi } from '../codec/api.ts'
-import { array, bool, int8, int16, int32, int64, list, nullable, string } from '../codec/types.ts'
+// The requests with which Kafka's admin clients inspect replicas and their producers, elect leaders, reassign partitions, and inspect the
+// controller quorum.
+import {
+  array,
+  bool,
+  defineKafkaApi,
+  int8,
+  int16,
+  int32,
+  int64,
+  list,
+  nullable,
+  string,
+  uint16,
+  uuid,
+} from '../codec/schema.ts'
 
 export const alterReplicaLogDirsApi = defineKafkaApi({
   key: 34,
@@ -136,5 +149,42 @@ export const listPartitionReassignmentsApi = defineKafkaApi({
         removingReplicas: array(int32()),
       }),
     }),
+  },
+})
+
+const replicaStates = list({
+  replicaId: int32(),
+  replicaDirectoryId: uuid({ since: 2 }),
+  logEndOffset: int64(),
+  lastFetchTimestamp: int64({ since: 1, default: -1 }),
+  lastCaughtUpTimestamp: int64({ since: 1, default: -1 }),
+})
+
+export const describeQuorumApi = defineKafkaApi({
+  key: 55,
+  name: 'DescribeQuorum',
+  versions: [0, 2],
+  flexibleFrom: 0,
+  request: { topics: list({ topicName: string(), partitions: list({ partitionIndex: int32() }) }) },
+  response: {
+    errorCode: int16(),
+    errorMessage: nullable(string({ since: 2 })),
+    topics: list({
+      topicName: string(),
+      partitions: list({
+        partitionIndex: int32(),
+        errorCode: int16(),
+        errorMessage: nullable(string({ since: 2 })),
+        leaderId: int32(),
+        leaderEpoch: int32(),
+        highWatermark: int64(),
+        currentVoters: replicaStates,
+        observers: replicaStates,
+      }),
+    }),
+    nodes: list(
+      { nodeId: int32(), listeners: list({ name: string(), host: string(), port: uint16() }) },
+      { since: 2 },
+    ),
   },
 })

@@ -1,10 +1,11 @@
-// A Kafka message schema is plain data that decode.ts and encode.ts interpret, and from which TypeScript infers message types.
+// The schemas of Kafka's messages and APIs. A schema is plain data that decode.ts and encode.ts interpret, and from which TypeScript infers
+// the types of messages.
 import type { Bytes } from '../../../base/bytes.ts'
 
 declare const valueTypesBrand: unique symbol
 
 type NumberKind = 'int8' | 'int16' | 'uint16' | 'int32' | 'int64' | 'float64'
-export type Kind = NumberKind | 'bool' | 'uuid' | 'string' | 'bytes' | 'records' | 'array' | 'struct'
+type Kind = NumberKind | 'bool' | 'uuid' | 'string' | 'bytes' | 'records' | 'array' | 'struct'
 
 /** `Out` is the decoded type, `In` the type that the encoder accepts. */
 export interface Field<Out = unknown, In = Out> {
@@ -25,18 +26,18 @@ export interface Field<Out = unknown, In = Out> {
   readonly tagged: readonly Field[]
 }
 
-export interface FieldOptions<Default = never> {
+interface FieldOptions<Default = never> {
   readonly since?: number
   readonly until?: number
   readonly tag?: number
   readonly default?: Default
 }
 
-export type Fields = Readonly<Record<string, Field>>
+type Fields = Readonly<Record<string, Field>>
 export type Decoded<F extends Field> = NonNullable<F[typeof valueTypesBrand]>['decoded']
 export type Encodable<F extends Field> = NonNullable<F[typeof valueTypesBrand]>['encodable']
 /** Decoding fills in every field; encoding uses the default for omitted fields. */
-export type Struct<F extends Fields> = Field<
+type Struct<F extends Fields> = Field<
   { readonly [Name in keyof F]: Decoded<F[Name]> },
   { readonly [Name in keyof F]?: Encodable<F[Name]> | undefined }
 >
@@ -124,4 +125,44 @@ export function nullable<Out, In>(base: Field<Out, In>, nullableSince = 0): Fiel
 
 export function isInVersion({ since, until }: Field, version: number): boolean {
   return since <= version && version <= until
+}
+
+/** One API of Kafka's protocol: its key, the versions that Vltava supports, and the schemas of its request and response. */
+export interface KafkaApi<Request extends Field = Field, Response extends Field = Field> {
+  readonly key: number
+  readonly name: string
+  readonly minVersion: number
+  readonly maxVersion: number
+  readonly advertisedMinVersion: number
+  /** The first version with compact lengths and tagged fields. */
+  readonly flexibleFrom: number
+  readonly request: Request
+  readonly response: Response
+}
+
+/** Fields that the request's version lacks have their default value. */
+export type RequestOf<Api extends KafkaApi> = Decoded<Api['request']>
+/** The encoder drops fields that the request's version lacks. */
+export type ResponseOf<Api extends KafkaApi> = Encodable<Api['response']>
+
+export function defineKafkaApi<Request extends Fields, Response extends Fields>(definition: {
+  readonly key: number
+  readonly name: string
+  readonly versions: readonly [min: number, max: number]
+  readonly advertisedMinVersion?: number
+  readonly flexibleFrom: number
+  readonly request: Request
+  readonly response: Response
+}): KafkaApi<Struct<Request>, Struct<Response>> {
+  const [minVersion, maxVersion] = definition.versions
+  return {
+    key: definition.key,
+    name: definition.name,
+    minVersion,
+    maxVersion,
+    advertisedMinVersion: definition.advertisedMinVersion ?? minVersion,
+    flexibleFrom: definition.flexibleFrom,
+    request: struct(definition.request),
+    response: struct(definition.response),
+  }
 }
