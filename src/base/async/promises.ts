@@ -16,7 +16,7 @@ export function deferred<T>(): Deferred<T> {
   return { promise, resolve, reject }
 }
 
-/** For steps that may be async but mostly are not, such as codecs and cached reads. A promise for each would double the cost of a record. */
+/** For steps that are rarely async, such as codecs and cached reads. A promise for each would double the cost of a record. */
 export type MaybeAsync<T> = T | PromiseLike<T>
 
 export function isPromiseLike<T>(value: MaybeAsync<T>): value is PromiseLike<T> {
