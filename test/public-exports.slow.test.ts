@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import type { CreateClientOptions, Log, Logger } from '../src/index.ts'
 import { BROWSER_ENTRY, packageNameOf } from './tidy/import-rules.ts'
-import { PACKAGE_ENTRIES, PACKAGE_TABLE } from './tidy/layers.ts'
 import { isRelative, loadsOf } from './tidy/module-loads.ts'
 import { REPOSITORY_ROOT, readRealTree } from './tidy/real-tree.ts'
 
@@ -24,6 +23,11 @@ interface Manifest {
   readonly optionalDependencies: Readonly<Record<string, string>>
   readonly devDependencies: Readonly<Record<string, string>>
 }
+
+const PACKAGE_ENTRIES =
+  'index client/node client/browser client/reader client/table http/index server/index testing/index'
+    .split(' ')
+    .map((name) => `src/${name}.ts`)
 
 const DEPENDENCIES = [
   'aws4fetch',
@@ -178,13 +182,11 @@ describe('package: dependencies', () => {
     }
   }
 
-  it('SEC-55: the list: exactly the agreed packages, each with a place in src', () => {
+  it('SEC-55: the list: exactly the agreed packages', () => {
     expect(Object.keys(manifest.dependencies).sort()).toEqual(
       [...DEPENDENCIES, ...CONSOLE_DEPENDENCIES].sort(),
     )
     expect(Object.keys(manifest.optionalDependencies).sort()).toEqual(OPTIONAL_DEPENDENCIES)
-    const withPlace = [...PACKAGE_TABLE.keys()].filter((name) => name !== 'node:')
-    expect(withPlace.sort()).toEqual([...DEPENDENCIES, ...OPTIONAL_DEPENDENCIES, ...BESIDE].sort())
   })
 
   it('an import of src: its package is declared', () => {

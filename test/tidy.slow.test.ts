@@ -1,16 +1,42 @@
 // The rules of the code base that the compiler and the linters do not know. Each runs on the real files, and on planted
 // ones that must fail: a rule that finds nothing proves nothing by itself.
 import { describe, expect, it } from 'vitest'
-import { lint } from './tidy/lint.ts'
+import {
+  browserReach,
+  computedImports,
+  importTable,
+  knownDirectories,
+  subdirectoryOrder,
+} from './tidy/import-rules.ts'
+import { biome, oxlint } from './tidy/lint.ts'
+import { PLANTED_FOR_BIOME } from './tidy/planted/biome.ts'
 import { PLANTED_IMPORTS } from './tidy/planted/imports.ts'
 import type { Planted } from './tidy/planted/planted.ts'
 import { PLANTED_IMPURITIES } from './tidy/planted/purity.ts'
 import { PLANTED_SHAPES } from './tidy/planted/shape.ts'
 import { PLANTED_STATE } from './tidy/planted/state.ts'
 import { PLANTED_TASKS } from './tidy/planted/tasks.ts'
+import { belowPurityLine, clockAndChance } from './tidy/purity-rules.ts'
 import { readRealTree } from './tidy/real-tree.ts'
-import { RULES } from './tidy/rules.ts'
-import { formatFinding, parseTree } from './tidy/source-tree.ts'
+import { refusedTexts, sourceFiles } from './tidy/shape-rules.ts'
+import { formatFinding, parseTree, type Rule } from './tidy/source-tree.ts'
+import { moduleState } from './tidy/state-rules.ts'
+import { taskScopes } from './tidy/task-rules.ts'
+
+/** All rules, keyed by the name used in their findings. */
+const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
+  ['import-table', importTable],
+  ['subdirectory-order', subdirectoryOrder],
+  ['known-directories', knownDirectories],
+  ['computed-imports', computedImports],
+  ['browser-reach', browserReach],
+  ['below-purity-line', belowPurityLine],
+  ['clock-and-chance', clockAndChance],
+  ['module-state', moduleState],
+  ['task-scopes', taskScopes],
+  ['source-files', sourceFiles],
+  ['refused-texts', refusedTexts],
+])
 
 const PLANTED: readonly Planted[] = [
   ...PLANTED_IMPORTS,
@@ -89,8 +115,13 @@ export function handled(port: Port, failed: (error: unknown) => void): void {
 `
 
 describe('lint configuration', () => {
+  it('SIM-1, SEC-59: Biome on planted files -> each refused by its rule, or allowed', () => {
+    const expected = PLANTED_FOR_BIOME.flatMap(([path, , rule]) => (rule === null ? [] : [`${path} ${rule}`]))
+    expect(biome(PLANTED_FOR_BIOME)).toEqual(expected.sort())
+  })
+
   it('oxlint: floating promises and open switches -> refused; handled ones -> allowed', () => {
-    expect(lint(LINTED)).toEqual([
+    expect(oxlint(LINTED)).toEqual([
       '10 typescript(no-floating-promises)',
       '13 typescript(no-misused-promises)',
       '16 typescript(no-misused-promises)',

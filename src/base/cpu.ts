@@ -1,3 +1,4 @@
+// biome-ignore-all lint/style/noRestrictedGlobals: Interfaces here name the type Promise, but nothing makes one.
 // The interfaces of the CPU-bound functions that each platform implements in its fastest way: checksums, compression codecs and hashes.
 
 export interface ChecksumsAndCodecs {

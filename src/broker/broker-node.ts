@@ -126,6 +126,7 @@ export class BrokerNode {
   readonly remote: RemoteStorage
 
   /** Sends nothing and opens no log. Some callbacks use a component that is built later, so no constructor may call one. */
+  // biome-ignore lint/complexity/noExcessiveLinesPerFunction: The order of construction reads best as one list.
   constructor(options: BrokerNodeOptions) {
     const context = createBrokerContext(options, {
       brokerEpoch: () => this.#lifecycle.brokerEpoch,

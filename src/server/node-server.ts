@@ -358,6 +358,7 @@ function newestImageOf({ broker, controller }: Roles): ClusterImage | null {
  * Builds the node on its open data directory, in this order: what it has stored of its history, the guard and the router, the listeners,
  * the connections to its peers, the two roles, and their request handlers. Then it starts the roles.
  */
+// biome-ignore lint/complexity/noExcessiveLinesPerFunction: The order of construction reads best as one list.
 async function assembleNodeComponents(
   options: OptionsWithSecuredNetwork,
   directory: LogDirectory,

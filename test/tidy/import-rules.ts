@@ -1,11 +1,7 @@
-// Import rules: layering, allowed packages, real adapters, cycles, and browser compatibility.
+// The rules for imports that biome.json cannot express: the layers, computed module names, and what browsers load.
 import {
-  COMPOSITION_ROOTS,
   directoryOf,
   IMPORT_TABLE,
-  matchesAnyPath,
-  PACKAGE_TABLE,
-  REAL_ADAPTERS,
   RESTRICTED_IMPORTS,
   SUBDIRECTORY_ORDER,
   subdirectoryOf,
@@ -13,8 +9,6 @@ import {
 import { importGraph, isRelative, loadsOf, type ModuleLoad, resolveSpecifier } from './module-loads.ts'
 import { type Finding, globalReferences, lineOf, type SourceTree } from './source-tree.ts'
 
-/** These read the package version at run time. package.json has the same relative path from src and from dist. */
-const PACKAGE_JSON_READERS: readonly string[] = ['src/server/', 'src/cli/']
 /** Deliberately hides its imports from bundlers. Its parameter type lists the allowed packages. */
 const OPTIONAL_PACKAGE_LOADER = 'src/io/platform/node/node-modules.ts'
 
@@ -63,7 +57,8 @@ function importViolation(
   tree: SourceTree,
   { path, target, load }: { path: string; target: string; load: ModuleLoad },
 ): string | null {
-  if (target === 'package.json' && matchesAnyPath(path, PACKAGE_JSON_READERS)) return null
+  // package.json has the same relative path from src and from dist.
+  if (target === 'package.json' && /^src\/(server|cli)\//.test(path)) return null
   if (!target.startsWith('src/')) return `'${load.specifier}' lies outside of src`
   if (!tree.modules.has(target)) return `'${load.specifier}' is no TypeScript file of src`
   const from = directoryOf(path)
@@ -91,29 +86,16 @@ export function knownDirectories({ files }: SourceTree): readonly Finding[] {
     }))
 }
 
-/** Packages may be imported only where PACKAGE_TABLE allows, and only with static specifiers (SEC-59). */
-export function packages(tree: SourceTree): readonly Finding[] {
-  const findings: Finding[] = []
-  for (const [path, module] of tree.modules) {
-    if (!path.startsWith('src/')) continue
-    for (const { line, specifier } of loadsOf(module)) {
-      const message = packageViolation(path, specifier)
-      if (message !== null) findings.push({ path, line, rule: 'packages', message })
-    }
-  }
-  return findings
-}
-
-function packageViolation(path: string, specifier: string | null): string | null {
-  if (specifier === null && path === OPTIONAL_PACKAGE_LOADER) return null
-  if (specifier === null) return 'the loaded module cannot be read from the text'
-  if (isRelative(specifier)) return null
-  const name = packageNameOf(specifier)
-  const allowedPaths = PACKAGE_TABLE.get(name)
-  if (specifier === 'node:vm' || allowedPaths === undefined) return `'${specifier}' may not be imported`
-  return matchesAnyPath(path, allowedPaths)
-    ? null
-    : `'${specifier}' may be imported only by ${allowedPaths.join(', ')}`
+/** The name of a loaded module must stand in the text, where the other rules can check it (SEC-59). */
+export function computedImports(tree: SourceTree): readonly Finding[] {
+  const message = 'the loaded module cannot be read from the text'
+  return [...tree.modules]
+    .filter(([path]) => path.startsWith('src/') && path !== OPTIONAL_PACKAGE_LOADER)
+    .flatMap(([path, module]) =>
+      loadsOf(module).flatMap(({ line, specifier }) =>
+        specifier === null ? [{ path, line, rule: 'computed-imports', message }] : [],
+      ),
+    )
 }
 
 /** Returns the package of a specifier without its subpath, such as 'ws' or '@node-rs/crc32'; 'node:' for built-ins. */
@@ -122,43 +104,7 @@ export function packageNameOf(specifier: string): string {
   return specifier.split('/', specifier.startsWith('@') ? 2 : 1).join('/')
 }
 
-/** Real clocks, sockets and files must be injected: only composition roots may import their adapters (SIM-1). */
-export function realAdapters(tree: SourceTree): readonly Finding[] {
-  const findings: Finding[] = []
-  for (const { path, target, load } of relativeLoads(tree)) {
-    if (!matchesAnyPath(target, REAL_ADAPTERS) || matchesAnyPath(path, REAL_ADAPTERS)) continue
-    if (matchesAnyPath(path, COMPOSITION_ROOTS)) continue
-    const message = `${target} is a real adapter: inject its interface instead`
-    findings.push({ path, line: load.line, rule: 'real-adapters', message })
-  }
-  return findings
-}
-
-/** Forbids import cycles, including type-only ones. A file in several cycles is reported once. */
-export function importCycles(tree: SourceTree): readonly Finding[] {
-  const graph = importGraph(tree, () => true)
-  const reported = new Set<string>()
-  const findings: Finding[] = []
-  for (const start of graph.keys()) {
-    if (reported.has(start)) continue
-    const cycle = shortestCycle(graph, start)
-    if (cycle === null) continue
-    for (const path of cycle) reported.add(path)
-    const line = graph.get(start)!.get(cycle[1]!)!
-    findings.push({ path: start, line, rule: 'import-cycles', message: cycle.join(' -> ') })
-  }
-  return findings
-}
-
 type Graph = ReadonlyMap<string, ReadonlyMap<string, number>>
-
-/** The shortest cycle through `start`, which appears at both ends; null if there is none. */
-function shortestCycle(graph: Graph, start: string): readonly string[] | null {
-  for (const [path, chain] of chainsFrom(graph, start)) {
-    if (graph.get(path)?.has(start)) return [...chain, start]
-  }
-  return null
-}
 
 /** Maps each file reachable from `start` to its shortest import chain, nearest first. */
 function chainsFrom(graph: Graph, start: string): ReadonlyMap<string, readonly string[]> {

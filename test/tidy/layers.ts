@@ -1,4 +1,4 @@
-// The import table of the design: which directory of src may import which. Everything else in test/tidy reads it here.
+// The import table of the design: which directory of src may import which. Biome sees only the text of an import, so it cannot check this.
 
 const FOUNDATION = ['base', 'base/schema', 'model'] as const
 const FORMATS = ['formats/protocol', 'formats/record'] as const
@@ -33,7 +33,7 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
   ['base', []],
   ['base/async', ['base']],
   ['base/schema', ['base']],
-  ['model', ['.', 'queues', 'object-storage', 'standby']],
+  ['model', ['base', 'base/schema']],
   ['formats/compression', ['base']],
   ['formats/record', ['base', 'model']],
   ['formats/protocol', ['base', 'base/schema', 'model']],
@@ -283,84 +283,6 @@ export function isBelowPurityLine(path: string): boolean {
   return path.startsWith('src/') && BELOW_PURITY_LINE.has(directoryOf(path))
 }
 
-/** Which files may load a package. Everything that is not listed is refused. `node:` stands for all built-in modules. */
-export const PACKAGE_TABLE: ReadonlyMap<string, readonly string[]> = new Map([
-  [
-    'node:',
-    [
-      'src/io/platform/node/',
-      'src/io/storage/files/node-busy-files.ts',
-      'src/io/storage/files/node-file-holds.ts',
-      'src/io/storage/files/node-file-system.ts',
-      'src/io/net/node/',
-      'src/io/object-storage/node/',
-      'src/server/',
-      'src/cli/',
-      'src/client/node.ts',
-    ],
-  ],
-  ['msgpackr', ['src/formats/protocol/wire/msgpack.ts', 'src/client/typed/codecs/msgpack-codec.ts']],
-  ['ws', ['src/io/net/node/']],
-  ['aws4fetch', ['src/io/object-storage/node/']],
-  ['srvx', ['src/server/gateway/']],
-  ['pino', ['src/server/']],
-  ['prom-client', ['src/server/metrics/']],
-  ['jose', ['src/server/security/jwt-check.ts']],
-  ['yaml', ['src/server/', 'src/cli/apply/']],
-  ['re2js', ['src/kafka/serving/regex.ts']],
-  ['croner', ['src/broker/timers/cron-times.ts']],
-  ['papaparse', ['src/cli/records/csv-header.ts']],
-  ['properties-file', ['src/cli/kafka-client/java-properties.ts']],
-  ['commander', ['src/cli/']],
-  ['fflate', ['src/io/platform/web/']],
-  ['@aws-sdk/credential-provider-node', ['src/io/platform/node/aws-environment.ts']],
-  ['zstd-napi', ['src/io/platform/node/']],
-  ['@node-rs/crc32', ['src/io/platform/node/']],
-])
-
-/** Code that touches the machine; only what wires a process together may import it. */
-export const REAL_ADAPTERS: readonly string[] = [
-  'src/io/platform/node/',
-  'src/io/platform/web/',
-  'src/io/net/node/',
-  'src/io/net/web/',
-  'src/io/object-storage/node/',
-  'src/io/storage/files/node-busy-files.ts',
-  'src/io/storage/files/node-file-holds.ts',
-  'src/io/storage/files/node-file-system.ts',
-]
-
-export const COMPOSITION_ROOTS: readonly string[] = [
-  'src/server/',
-  'src/cli/',
-  'src/testing/',
-  'src/client/node.ts',
-  'src/client/browser.ts',
-  'src/client/reader.ts',
-  'src/index.ts',
-]
-
-/** Files that construct and connect the parts of a process. They read best in one piece, so their functions have no length limit. */
-export const WIRING: readonly string[] = [
-  'src/broker/broker-node.ts',
-  'src/broker/groups/groups-feature.ts',
-  'src/broker/groups/native-queues.ts',
-  'src/broker/transactions/admin-handlers.ts',
-  'src/server/node-server.ts',
-]
-
-/** Files from which a package user imports; the only ones that may do nothing but re-export. */
-export const PACKAGE_ENTRIES: readonly string[] = [
-  'src/index.ts',
-  'src/client/node.ts',
-  'src/client/browser.ts',
-  'src/client/reader.ts',
-  'src/client/table.ts',
-  'src/http/index.ts',
-  'src/server/index.ts',
-  'src/testing/index.ts',
-]
-
 /** Each directory in these has a row of its own. */
 const GROUPING_DIRECTORIES: readonly string[] = ['formats', 'core', 'io']
 
@@ -378,9 +300,4 @@ export function subdirectoryOf(path: string, order: readonly string[]): string {
   const [subdirectory, next] = path.slice(`src/${directoryOf(path)}/`.length).split('/')
   if (next === undefined) return '.'
   return order.includes(`${subdirectory}/${next}`) ? `${subdirectory}/${next}` : subdirectory!
-}
-
-/** Whether a path equals one of the patterns, or lies below one that ends in '/'. */
-export function matchesAnyPath(path: string, patterns: readonly string[]): boolean {
-  return patterns.some((pattern) => (pattern.endsWith('/') ? path.startsWith(pattern) : path === pattern))
 }

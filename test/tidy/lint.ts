@@ -1,7 +1,16 @@
+// Runs the linters with this repository's configuration on planted files.
 import { spawnSync } from 'node:child_process'
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join, relative, resolve } from 'node:path'
 import { REPOSITORY_ROOT } from './real-tree.ts'
 
 interface Report {
@@ -11,21 +20,44 @@ interface Report {
   }[]
 }
 
-/** Runs oxlint with this repository's configuration on `text` as a file in src. Returns `line rule` per finding. */
-export function lint(text: string): readonly string[] {
-  const root = mkdtempSync(join(tmpdir(), 'vltava-lint-'))
+/** Lints `text` as a file in src. Returns `line rule` per finding. */
+export function oxlint(text: string): readonly string[] {
+  const { output } = run('oxlint/bin/oxlint', ['--format=json', 'src'], [['src/planted.ts', text]])
+  const { diagnostics } = JSON.parse(output) as Report
+  return diagnostics.map(({ code, labels }) => `${labels[0]?.span.line} ${code}`).sort()
+}
+
+/** Returns `path rule` per finding. */
+export function biome(files: Files): readonly string[] {
+  const { root, output } = run(
+    '@biomejs/biome/bin/biome',
+    ['lint', '--reporter=github', '--max-diagnostics=none', 'src', 'test'],
+    files,
+  )
+  return [...output.matchAll(/title=lint\/\w+\/(\w+),file=([^,]+)/g)]
+    .map(
+      ([, rule, path]) =>
+        `${relative(root, resolve(root, decodeURIComponent(path!))).replaceAll('\\', '/')} ${rule}`,
+    )
+    .sort()
+}
+
+type Files = readonly (readonly [path: string, text: string, ...unknown[]])[]
+
+function run(program: string, args: readonly string[], files: Files): { root: string; output: string } {
+  const root = realpathSync(mkdtempSync(join(tmpdir(), 'vltava-lint-')))
   try {
-    for (const name of ['.oxlintrc.json', 'tsconfig.json', 'package.json']) {
+    for (const name of ['.oxlintrc.json', 'biome.json', 'tsconfig.json', 'package.json'])
       copyFileSync(join(REPOSITORY_ROOT, name), join(root, name))
-    }
     symlinkSync(join(REPOSITORY_ROOT, 'node_modules'), join(root, 'node_modules'), 'junction')
-    mkdirSync(join(root, 'src'))
-    writeFileSync(join(root, 'src', 'planted.ts'), text)
-    const oxlint = join(REPOSITORY_ROOT, 'node_modules', 'oxlint', 'bin', 'oxlint')
-    const run = spawnSync(process.execPath, [oxlint, '--format=json', 'src'], { cwd: root, encoding: 'utf8' })
-    if (run.error !== undefined) throw run.error
-    const { diagnostics } = JSON.parse(run.stdout) as Report
-    return diagnostics.map(({ code, labels }) => `${labels[0]?.span.line} ${code}`).sort()
+    for (const [path, text] of files) {
+      mkdirSync(dirname(join(root, path)), { recursive: true })
+      writeFileSync(join(root, path), text)
+    }
+    const command = [join(REPOSITORY_ROOT, 'node_modules', program), ...args]
+    const { error, stdout } = spawnSync(process.execPath, command, { cwd: root, encoding: 'utf8' })
+    if (error !== undefined) throw error
+    return { root, output: stdout }
   } finally {
     rmSync(root, { recursive: true, force: true })
   }

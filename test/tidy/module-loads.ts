@@ -123,8 +123,7 @@ export function importGraph(
     const targets = new Map<string, number>()
     for (const load of loadsOf(module)) {
       if (load.specifier === null || !isRelative(load.specifier) || !follow(load)) continue
-      // Benchmarks import each other with the `.js` extension.
-      const target = resolveSpecifier(path, load.specifier).replace(/\.js$/, '.ts')
+      const target = resolveSpecifier(path, load.specifier)
       if (tree.modules.has(target) && !targets.has(target)) targets.set(target, load.line)
     }
     graph.set(path, targets)

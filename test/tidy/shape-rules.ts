@@ -1,90 +1,11 @@
-// Structural rules: size limits, file names, exports and forbidden strings.
-import { posix } from 'node:path'
-import ts from 'typescript'
-import { matchesAnyPath, PACKAGE_ENTRIES, WIRING } from './layers.ts'
-import { type Finding, lineCountOf, lineOf, type SourceTree, walk } from './source-tree.ts'
+// Texts and kinds of files that the repository must not have.
+import type { Finding, SourceTree } from './source-tree.ts'
 
-const FUNCTION_LINES_MAX = 70
-
-/** Limits function length, counted over the body from `{` to `}`. */
-export function functionLength(tree: SourceTree): readonly Finding[] {
-  const findings: Finding[] = []
-  for (const [path, module] of tree.modules) {
-    if (path.startsWith('test/') || matchesAnyPath(path, WIRING)) continue
-    walk(module, (node) => {
-      const body = ts.isFunctionLike(node) ? (node as ts.FunctionLikeDeclaration).body : undefined
-      if (body === undefined) return
-      const lines = lineCountOf(body)
-      if (lines <= FUNCTION_LINES_MAX || isOneSwitch(body)) return
-      const message = `the function has ${lines} lines; at most ${FUNCTION_LINES_MAX}`
-      findings.push({ path, line: lineOf(node), rule: 'function-length', message })
-    })
-  }
-  return findings
-}
-
-/** Such a function is a table, and reads worse when it is split. */
-function isOneSwitch(body: ts.Node): boolean {
-  return ts.isBlock(body) && body.statements.length === 1 && ts.isSwitchStatement(body.statements[0]!)
-}
-
-const KEBAB_CASE = /^[a-z0-9]+(?:[-.][a-z0-9]+)*$/
-const INDEX_FILES: ReadonlySet<string> = new Set([
-  'src/index.ts',
-  'src/http/index.ts',
-  'src/server/index.ts',
-  'src/testing/index.ts',
-])
-
-/** File names must be kebab-case. src may contain only TypeScript modules, and no index files except package entries. */
-export function fileNames({ files }: SourceTree): readonly Finding[] {
-  const findings: Finding[] = []
-  for (const { path } of files) {
-    const report = (message: string): void => {
-      findings.push({ path, line: 1, rule: 'file-names', message })
-    }
-    const isDocument = path.endsWith('.md')
-    if (!isDocument && !path.split('/').every((name) => KEBAB_CASE.test(name))) report('is not in kebab-case')
-    if (!path.startsWith('src/') || isDocument) continue
-    // The other rules check only .ts files, so any other kind of module would escape them.
-    if (!path.endsWith('.ts') || path.endsWith('.d.ts')) report('is not a TypeScript module')
-    if (posix.basename(path) === 'index.ts' && !INDEX_FILES.has(path))
-      report('is a barrel: import the files themselves')
-  }
-  return findings
-}
-
-/** Forbids default exports, enums, casts to `any`, and barrel files. */
-export function declarations(tree: SourceTree): readonly Finding[] {
-  const findings: Finding[] = []
-  for (const [path, module] of tree.modules) {
-    if (!path.startsWith('src/')) continue
-    walk(module, (node) => {
-      const message = declarationViolation(node)
-      if (message !== null) findings.push({ path, line: lineOf(node), rule: 'declarations', message })
-    })
-    const isBarrel = module.statements.length > 0 && module.statements.every(isReExport)
-    if (isBarrel && !matchesAnyPath(path, PACKAGE_ENTRIES)) {
-      const message = 'the file only passes on the exports of others'
-      findings.push({ path, line: 1, rule: 'declarations', message })
-    }
-  }
-  return findings
-}
-
-function declarationViolation(node: ts.Node): string | null {
-  const isDefault =
-    ts.isExportAssignment(node) ||
-    node.kind === ts.SyntaxKind.DefaultKeyword ||
-    (ts.isExportSpecifier(node) && (node.name.text === 'default' || node.propertyName?.text === 'default'))
-  if (isDefault && !ts.isCaseOrDefaultClause(node.parent)) return 'exports are named, not default'
-  if (ts.isEnumDeclaration(node)) return 'an enum is not erasable: use a union of literals'
-  const isCast = ts.isAsExpression(node) || ts.isTypeAssertionExpression(node)
-  return isCast && node.type.kind === ts.SyntaxKind.AnyKeyword ? 'a cast to any' : null
-}
-
-function isReExport(statement: ts.Statement): boolean {
-  return ts.isExportDeclaration(statement) && statement.moduleSpecifier !== undefined
+/** The other rules check only .ts files, so any other kind of module would escape them. */
+export function sourceFiles({ files }: SourceTree): readonly Finding[] {
+  return files
+    .filter(({ path }) => path.startsWith('src/') && !/(?<!\.d)\.ts$|\.md$/.test(path))
+    .map(({ path }) => ({ path, line: 1, rule: 'source-files', message: 'is not a TypeScript module' }))
 }
 
 interface RefusedText {

@@ -47,7 +47,7 @@ const PARSE_OPTIONS: ts.CreateSourceFileOptions = {
 const VALUE_MEANING = ts.SymbolFlags.Value | ts.SymbolFlags.Alias
 const TYPE_MEANING = ts.SymbolFlags.Type | ts.SymbolFlags.Namespace | ts.SymbolFlags.Alias
 
-export function isTypeScript(path: string): boolean {
+function isTypeScript(path: string): boolean {
   return /\.tsx?$/.test(path)
 }
 
@@ -162,10 +162,6 @@ export function walk(node: ts.Node, visit: (node: ts.Node) => void): void {
 export function lineOf(node: ts.Node): number {
   const module = node.getSourceFile()
   return module.getLineAndCharacterOfPosition(node.getStart(module)).line + 1
-}
-
-export function lineCountOf(node: ts.Node): number {
-  return node.getSourceFile().getLineAndCharacterOfPosition(node.getEnd()).line + 2 - lineOf(node)
 }
 
 export function formatFinding({ path, line, rule, message }: Finding): string {

@@ -59,6 +59,7 @@ export function groupsFeature(
  * A retry topic carries replayed dead letters to one group. A *progress group* only stores how far the replays of dead letters have got. A
  * description has `hidesTopics` if ACLs hide a topic that counts for the group's lag.
  */
+// biome-ignore lint/complexity/noExcessiveLinesPerFunction: It is a table of APIs.
 function addGroupHandlers(router: AuthorizingRouter, groups: GroupCoordinator, trends: LagTrends): void {
   const { image, lagMeter } = groups.context
   const memberConnections = new WeakMap<Connection, MemberConnection>()

@@ -1,4 +1,5 @@
 // Calculates when a schedule's cron pattern is next due, with the library croner. Here it starts no timer, and reads no clock.
+// biome-ignore lint/style/noRestrictedImports: The package only calculates times, and reads no clock here.
 import { Cron } from 'croner'
 import type { NextTime } from '../../core/timers/schedules.ts'
 import { invalidPattern, quoted } from '../../core/timers/timer-headers.ts'

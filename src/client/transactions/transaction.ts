@@ -24,6 +24,7 @@ import type { Delayed as LooselyDelayed, TimerAddress } from '../producer/timer-
  * The same type as `T`. TypeScript before 5.4 lacks the built-in `NoInfer`, and with skipLibCheck reads it as `any`. Only then does `[1]`
  * extend `[NoInfer<0>]`, and the plain `T` is used.
  */
+// biome-ignore lint/style/noRestrictedGlobals: Only a type is taken from it.
 type NoInfer<T> = [1] extends [globalThis.NoInfer<0>] ? T : globalThis.NoInfer<T>
 
 /**

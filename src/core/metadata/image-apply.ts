@@ -52,6 +52,7 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
   applyByType(draft, record, metadataOffset)
 }
 
+// biome-ignore lint/complexity/noExcessiveLinesPerFunction: One switch is a table, and reads worse when it is split.
 function applyByType(draft: ImageDraft, record: MetadataRecord, metadataOffset: MetadataOffset): void {
   switch (record.type) {
     case 'cluster-recovered':

@@ -1,3 +1,4 @@
+// biome-ignore-all lint/style/noRestrictedImports: Kafka's protocol prescribes RE2 for patterns.
 // Compiles the regular expressions that Kafka clients send. Kafka specifies RE2, which runs in linear time, whereas a JavaScript RegExp
 // could stall the broker for hours.
 import type { RE2JS } from 're2js'

@@ -192,73 +192,7 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
     ],
   },
   {
-    rule: 'packages',
-    name: 'each package where its row says -> allowed',
-    files: {
-      'src/formats/protocol/wire/msgpack.ts': "import { Packr } from 'msgpackr'",
-      'src/io/net/node/socket.ts': "import { WebSocket } from 'ws'\nimport { createServer } from 'node:http'",
-      'src/server/logger.ts': "import { pino } from 'pino'\nimport { parse } from 'yaml'",
-      'src/cli/main.ts': "import { Command } from 'commander'\nimport { spawn } from 'node:child_process'",
-      'src/io/platform/node/crc.ts':
-        "import { createRequire } from 'node:module'\nconst require = createRequire(import.meta.url)\nrequire('@node-rs/crc32')",
-      'src/io/storage/files/node-file-system.ts': "import { open } from 'node:fs/promises'",
-      'src/client/node.ts': "import { hostname } from 'node:os'",
-    },
-    findings: [],
-  },
-  {
-    rule: 'packages',
-    name: 'SIM-1: files, sockets and threads outside of the adapters -> refused',
-    files: {
-      'src/core/log/a.ts': "import { readFileSync } from 'node:fs'",
-      'src/broker/b.ts': "import { connect } from 'node:net'",
-      'src/io/storage/segment/segment.ts': "import { open } from 'node:fs/promises'",
-      'src/io/net/connection.ts': "import type { WebSocket } from 'ws'",
-      'src/formats/record/c.ts': "import { gzip } from 'node:zlib'",
-      'src/testing/d.ts': "import { Worker } from 'node:worker_threads'",
-      'src/client/common/options.ts': "import { env } from 'node:process'",
-    },
-    findings: [
-      ['src/core/log/a.ts', 'node:fs'],
-      ['src/broker/b.ts', 'node:net'],
-      ['src/io/storage/segment/segment.ts', 'node:fs/promises'],
-      ['src/io/net/connection.ts', 'ws'],
-      ['src/formats/record/c.ts', 'node:zlib'],
-      ['src/testing/d.ts', 'node:worker_threads'],
-      ['src/client/common/options.ts', 'node:process'],
-    ].map(([path, name]) => {
-      const node =
-        'src/io/platform/node/, src/io/storage/files/node-busy-files.ts, src/io/storage/files/node-file-holds.ts, src/io/storage/files/node-file-holds.ts, src/io/storage/files/node-file-system.ts, src/io/net/node/, src/io/object-storage/node/, src/server/, src/cli/, src/client/node.ts'
-      return `${path}:1 packages: '${name}' may be imported only by ${name === 'ws' ? 'src/io/net/node/' : node}`
-    }),
-  },
-  {
-    rule: 'packages',
-    name: 'a package without a row, a built-in without node:, a self-import -> refused',
-    files: {
-      'src/server/a.ts': "import _ from 'lodash'",
-      'src/server/b.ts': "import fs from 'fs'",
-      'src/server/c.ts': "import { Client } from 'vltava/client'",
-      'src/server/d.ts': "import x from '#internal'",
-      'src/server/e.ts': "import x from 'data:text/javascript,export default 1'",
-      'src/server/f.ts': "import vm from 'node:vm'",
-      'src/server/g.ts': "import '/opt/x.ts'",
-      'src/formats/protocol/wire/msgpack.ts':
-        "import { Packr } from 'msgpackr/pack'\nimport { x } from '@node-rs/other'",
-    },
-    findings: [
-      "src/server/a.ts:1 packages: 'lodash' may not be imported",
-      "src/server/b.ts:1 packages: 'fs' may not be imported",
-      "src/server/c.ts:1 packages: 'vltava/client' may not be imported",
-      "src/server/d.ts:1 packages: '#internal' may not be imported",
-      "src/server/e.ts:1 packages: 'data:text/javascript,export default 1' may not be imported",
-      "src/server/f.ts:1 packages: 'node:vm' may not be imported",
-      "src/server/g.ts:1 packages: '/opt/x.ts' may not be imported",
-      "src/formats/protocol/wire/msgpack.ts:2 packages: '@node-rs/other' may not be imported",
-    ],
-  },
-  {
-    rule: 'packages',
+    rule: 'computed-imports',
     name: 'SEC-59: the name of a loaded module is computed, or require goes where it cannot be followed -> refused',
     files: {
       'src/server/a.ts': 'export const load = (name: string) => import(name)',
@@ -283,60 +217,17 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
       ['i', 1],
     ].map(
       ([name, line]) =>
-        `src/server/${name}.ts:${line} packages: the loaded module cannot be read from the text`,
+        `src/server/${name}.ts:${line} computed-imports: the loaded module cannot be read from the text`,
     ),
   },
   {
-    rule: 'packages',
+    rule: 'computed-imports',
     name: 'members that are called require -> no load',
     files: {
       'src/core/log/a.ts':
         'export interface A { require(x: number): void }\nexport const b = (a: A) => a.require(1)',
     },
     findings: [],
-  },
-  {
-    rule: 'real-adapters',
-    name: 'SIM-1: a shell names a real clock or file system -> refused; the server does -> allowed',
-    files: {
-      'src/io/platform/node/clock.ts': VALUE,
-      'src/io/storage/files/node-file-system.ts': VALUE,
-      'src/io/net/web/socket.ts': VALUE,
-      'src/broker/a.ts': "import { value } from '../io/platform/node/clock.ts'",
-      'src/io/storage/segment/segment.ts': "import { value } from '../files/node-file-system.ts'",
-      'src/client/producer/producer.ts': "import { value } from '../../io/net/web/socket.ts'",
-      'src/client/browser.ts': "import { value } from '../io/net/web/socket.ts'",
-      'src/server/environment.ts': "import { value } from '../io/platform/node/clock.ts'",
-    },
-    findings: [
-      'src/broker/a.ts:1 real-adapters: src/io/platform/node/clock.ts is a real adapter: inject its interface instead',
-      'src/io/storage/segment/segment.ts:1 real-adapters: src/io/storage/files/node-file-system.ts is a real adapter: inject its interface instead',
-      'src/client/producer/producer.ts:1 real-adapters: src/io/net/web/socket.ts is a real adapter: inject its interface instead',
-    ],
-  },
-  {
-    rule: 'import-cycles',
-    name: 'files that import each other, a file that imports itself, a cycle of types -> refused; a diamond -> allowed',
-    files: {
-      'src/core/log/a.ts': "\nimport { c } from './b.ts'",
-      'src/core/log/b.ts': "import { c } from './c.ts'",
-      'src/core/log/c.ts': "import { a } from './a.ts'\nexport const c = 1",
-      'src/core/log/self.ts': "import { x } from './self.ts'\nexport const x = 1",
-      'src/core/raft/d.ts': "import type { E } from './e.ts'\nexport type D = E",
-      'src/core/raft/e.ts': "import type { D } from './d.ts'\nexport type E = D",
-      'benchmarks/main.ts': "import { f } from './one.js'\nexport type O = 1",
-      'benchmarks/one.ts': "import type { O } from './main.js'\nexport const f = 1",
-      'src/base/top.ts': "import './left.ts'\nimport './right.ts'",
-      'src/base/left.ts': "import './bottom.ts'",
-      'src/base/right.ts': "import './bottom.ts'",
-      'src/base/bottom.ts': VALUE,
-    },
-    findings: [
-      'src/core/log/a.ts:2 import-cycles: src/core/log/a.ts -> src/core/log/b.ts -> src/core/log/c.ts -> src/core/log/a.ts',
-      'src/core/log/self.ts:1 import-cycles: src/core/log/self.ts -> src/core/log/self.ts',
-      'src/core/raft/d.ts:1 import-cycles: src/core/raft/d.ts -> src/core/raft/e.ts -> src/core/raft/d.ts',
-      'benchmarks/main.ts:1 import-cycles: benchmarks/main.ts -> benchmarks/one.ts -> benchmarks/main.ts',
-    ],
   },
   {
     rule: 'browser-reach',

@@ -1,4 +1,5 @@
 // The `msgpack` codec. It has a file of its own, so that a bundle which does not use it can leave out the library msgpackr.
+// biome-ignore lint/style/noRestrictedImports: This file is the one place of its layer that knows the package.
 import { Packr } from 'msgpackr/pack'
 import { toStringTag } from '../../../base/type-checks.ts'
 import { isWellFormed, LONE_SURROGATE } from '../../../base/unicode.ts'

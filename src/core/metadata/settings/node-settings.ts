@@ -170,7 +170,7 @@ export const LISTENER_SETTINGS = {
     { form: 'listener-name' },
     'Which of the listeners other nodes connect to; by default the first. advertised.url and controller.quorum.voters give the address of this listener.',
   ),
-}
+} as const
 
 /** A node only reports its topic defaults to the controller, so it keeps them as text. */
 const TOPIC_DEFAULT_NODE_SETTINGS = Object.fromEntries(

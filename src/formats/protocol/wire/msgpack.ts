@@ -1,4 +1,5 @@
 // msgpack through msgpackr. Bundlers for browsers take small-msgpack.ts instead (the field `browser` of package.json).
+// biome-ignore lint/style/noRestrictedImports: This file is the one place of its layer that knows the package.
 import { Packr, RESERVE_START_SPACE } from 'msgpackr/pack'
 import type { Wire } from '../../../base/schema.ts'
 
