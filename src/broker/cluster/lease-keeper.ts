@@ -1,3 +1,8 @@
+// A broker that is cut off from the controller may miss an election, and would go on serving clients from an outdated replica.
+// The *lease* limits that time (core/replication/leader-lease.ts has the rules). This file gathers the evidence for it.
+//
+// Each metadata fetch from the active controller renews the lease of all partitions. Without a controller, the broker polls the
+// other brokers for elections that it has missed. It uses the API cluster-metadata, which every broker serves from memory.
 import type { Clock } from '../../base/clock.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../core/metadata/cluster-image.ts'
 import { topicConfigOf } from '../../core/metadata/settings/topic-configs.ts'

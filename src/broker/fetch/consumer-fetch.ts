@@ -1,3 +1,8 @@
+// The consumer's side of a fetch. `FetchHandler` runs the steps that all fetches share, and calls this to read one partition with the
+// consumer's permissions, isolation level and key filter.
+//
+// Hidden offsets are those of transaction markers and aborted batches. Native clients get the consumer view of a log, in which empty
+// batches take their place.
 import { totalBytes } from '../../base/bytes.ts'
 import { RateLimitedLog } from '../../base/log.ts'
 import { hasTransactionalBatch } from '../../core/log/aborted-transactions.ts'

@@ -1,3 +1,5 @@
+// Gives each partition that this broker follows to the ReplicaFetcher of its leader. A fetcher is created with its first partition,
+// and stopped with its last.
 import type { NodeId } from '../../model/ids.ts'
 import type { BrokerContext } from '../cluster/broker-context.ts'
 import type { FollowerRole } from '../partition/follower-role.ts'

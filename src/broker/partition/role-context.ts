@@ -1,3 +1,4 @@
+// What the leader's and the follower's role of a partition get from their broker, from their `Partition`, and from the metadata.
 import type { PartitionImage, TopicImage } from '../../core/metadata/cluster-image.ts'
 import { minIsrOf } from '../../core/metadata/eligible-replicas.ts'
 import type { TopicConfig } from '../../core/metadata/settings/topic-configs.ts'

@@ -1,3 +1,4 @@
+// Passes a client's admin request to the active controller. Some APIs respond only once this broker has applied the change.
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { ConfigChange } from '../../core/metadata/decisions/decide-configs.ts'
 import { canonicalValue } from '../../core/metadata/settings/config-values.ts'

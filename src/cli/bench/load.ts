@@ -29,7 +29,7 @@ export interface ScheduledSends {
 const REAL_CLOCK = {
   nowMs: () => performance.now(),
   pause: (ms: number): Promise<void> => (ms > 0 ? delay(Math.ceil(ms)) : nextTurn()),
-}
+} as const
 
 export async function* scheduleSends(load: LoadSpec, time = REAL_CLOCK): AsyncGenerator<ScheduledSends> {
   const recordIntervalMs = load.rate === null ? 0 : 1_000 / load.rate

@@ -1,3 +1,4 @@
+// `client.admin.cluster`: calls that concern the cluster as a whole, such as finalizing an upgrade.
 import { VERSION } from '../../base/version.ts'
 import { finalizeUpgrade } from '../../formats/protocol/cluster-admin.ts'
 import { surveyBroker } from '../../formats/protocol/surveys.ts'

@@ -1,3 +1,4 @@
+// `client.admin.users`: creates, lists and deletes users. Deleting a user also ends the schedules that it has made.
 import { alterUser, describeUsers } from '../../formats/protocol/security.ts'
 import { listTimers } from '../../formats/protocol/timers.ts'
 import { NEW_CREDENTIAL_PARAMS } from '../../io/net/scram-keys.ts'

@@ -1,3 +1,4 @@
+// Warns of topics whose configs would surprise the application, such as state that expires.
 import type { Log } from '../../base/log.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
 import type { TopicView } from './cluster-view.ts'

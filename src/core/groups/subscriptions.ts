@@ -1,3 +1,5 @@
+// Helpers for the subscriptions of a group's members, which name the topics that each member wants. They tell the coordinator which topics
+// the group reads, whether a subscription or a topic has changed, which assignor to use, and how long it must pause between runs.
 import type { PartitionKey, TopicName } from '../../model/ids.ts'
 import { type TopicCatalog, toAssignedTopics } from './context.ts'
 import type { MemberMetadata } from './group-records.ts'

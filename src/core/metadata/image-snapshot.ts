@@ -81,28 +81,29 @@ type FieldsOf<T> = { readonly [Field in keyof T]-?: Schema<T[Field]> }
 
 const replicas = list(nodeIdSchema, REPLICAS_MAX)
 
-const brokerFields: FieldsOf<Omit<BrokerImage, 'isStandby' | 'host'>> & { readonly host: typeof hostSchema } =
-  {
-    brokerId: nodeIdSchema,
-    brokerEpoch: brokerEpochSchema,
-    incarnationId: incarnationIdSchema,
-    directoryId: directoryIdSchema,
-    url: text(500),
-    fenced: boolean(),
-    shuttingDown: boolean(),
-    /** -1 if the broker was never unfenced. */
-    unfencedEpoch: integer<BrokerEpoch>(-1, Number.MAX_SAFE_INTEGER),
-    stateOffset: metadataOffsetSchema,
-    rack: rackSchema,
-    cordoned: withOmittedFallback(boolean(), false),
-    metadataVersion: withOmittedFallback(metadataVersionSchema, 0),
-    /** host:port of the broker's Kafka listener, or null. */
-    kafkaAddress: kafkaAddressSchema,
-    /** The addresses of the broker's named listeners, or null. */
-    listeners: advertisedListenersSchema,
-    /** The broker's broker.host; absent if it is unknown. */
-    host: hostSchema,
-  }
+const brokerFields: Readonly<
+  FieldsOf<Omit<BrokerImage, 'isStandby' | 'host'>> & { host: typeof hostSchema }
+> = {
+  brokerId: nodeIdSchema,
+  brokerEpoch: brokerEpochSchema,
+  incarnationId: incarnationIdSchema,
+  directoryId: directoryIdSchema,
+  url: text(500),
+  fenced: boolean(),
+  shuttingDown: boolean(),
+  /** -1 if the broker was never unfenced. */
+  unfencedEpoch: integer<BrokerEpoch>(-1, Number.MAX_SAFE_INTEGER),
+  stateOffset: metadataOffsetSchema,
+  rack: rackSchema,
+  cordoned: withOmittedFallback(boolean(), false),
+  metadataVersion: withOmittedFallback(metadataVersionSchema, 0),
+  /** host:port of the broker's Kafka listener, or null. */
+  kafkaAddress: kafkaAddressSchema,
+  /** The addresses of the broker's named listeners, or null. */
+  listeners: advertisedListenersSchema,
+  /** The broker's broker.host; absent if it is unknown. */
+  host: hostSchema,
+}
 
 const partitionFields = {
   partition: partitionIndexSchema,

@@ -1,3 +1,4 @@
+// Reads and validates the JSON state files of data directories and logs, for `log dump` and `log verify`.
 import type { Offset } from '../../../model/ids.ts'
 import { CHANGES_SUFFIX, CHECKPOINT_VERSION, parseChanges } from '../directory/directory-files.ts'
 import { DIRECTORY_FORMAT_VERSION, parsePosition } from '../directory/directory-identity.ts'
@@ -25,7 +26,7 @@ interface StateFileKind {
   readonly isVital?: boolean
 }
 
-const CHECKPOINT = { version: CHECKPOINT_VERSION, isValid: isOffsetCheckpointData }
+const CHECKPOINT = { version: CHECKPOINT_VERSION, isValid: isOffsetCheckpointData } as const
 const CHANGES: StateFileKind = {
   version: CHECKPOINT_VERSION,
   isValid: (data) => parseChanges(data) !== null,
@@ -34,7 +35,7 @@ const CHANGES: StateFileKind = {
 const BROKER_EPOCH = {
   version: 1,
   isValid: (data: unknown) => isObject(data) && isNonNegativeInteger(data['brokerEpoch']),
-}
+} as const
 
 /**
  * The state files by name. Among them are:

@@ -1,3 +1,5 @@
+// Moves the start of a log. Retention, DeleteRecords and tiering raise it by deleting segments. A restore lowers the local start, by putting
+// segments from the object store in front of the log.
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { removeIfPresent, storageError, writeFully } from '../files/file-system.ts'
