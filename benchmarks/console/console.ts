@@ -1,6 +1,6 @@
 // The console in Chromium: its first view, a busy tail, a large cluster, and the cost of an open page to the broker.
 import { setTimeout as delay } from 'node:timers/promises'
-import { formatCount } from '../../dist/cli/terminal/output.js'
+import { formatCount } from '../../dist/base/display.js'
 import type { Client } from '../../dist/client/node.js'
 import type { Benchmark } from '../benchmark.js'
 import { median } from '../cluster.js'

@@ -1,6 +1,7 @@
 // The parts that the benchmarks of groups share.
+
+import { formatCount } from '../../dist/base/display.js'
 import type { LocalCluster } from '../../dist/cli/local/local-cluster.js'
-import { formatCount } from '../../dist/cli/terminal/output.js'
 import { type Client, createClient } from '../../dist/client/node.js'
 import { withReadyCluster } from '../cluster.js'
 import type { WaitLimits } from '../until.js'

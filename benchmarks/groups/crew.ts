@@ -1,7 +1,7 @@
 // A group of member processes that read a steady stream, and their events.
 import { type ChildProcess, fork } from 'node:child_process'
 import { setTimeout as delay } from 'node:timers/promises'
-import { plural } from '../../dist/cli/terminal/output.js'
+import { plural } from '../../dist/base/display.js'
 import { until } from '../until.js'
 import { GROUP, GROUP_WAIT, machineMs, type Stage, TOPIC, withStage } from './common.js'
 import type { MemberEvent } from './member-process.js'

@@ -1,5 +1,5 @@
 // The processor time of a broker that coordinates many groups while no record comes.
-import { formatCount } from '../../dist/cli/terminal/output.js'
+import { formatCount } from '../../dist/base/display.js'
 import type { GroupConsumer } from '../../dist/client/node.js'
 import type { Benchmark } from '../benchmark.js'
 import { corePercent } from '../cpu-time.js'

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { formatByteSize } from '../../dist/cli/terminal/output.js'
+import { formatByteSize } from '../../dist/base/display.js'
 import type { Benchmark } from '../benchmark.js'
 import { againstGoal, fill, withStage } from './common.js'
 import type { Growth, SlowOrder } from './slow-process.js'

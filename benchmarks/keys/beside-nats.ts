@@ -1,6 +1,6 @@
 // Conditional appends and gets, through Vltava and through NATS KV.
 
-import { plural } from '../../dist/cli/terminal/output.js'
+import { plural } from '../../dist/base/display.js'
 import { createClient } from '../../dist/client/node.js'
 import { stopwatch } from '../cpu-time.js'
 import { startVltava } from '../kafka/systems.js'

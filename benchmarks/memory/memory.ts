@@ -1,6 +1,6 @@
 // Whether brokers with a memory limit of 256 MiB stay within it, and within the sizing formula of docs/operations/sizing.md, under a
 // mixed workload. The benchmark fails if one does not, if a client gets an error, or if an acknowledged record is missing.
-import { formatCount } from '../../dist/cli/terminal/output.js'
+import { formatCount } from '../../dist/base/display.js'
 import { createClient } from '../../dist/client/node.js'
 import type { MemoryBudgetName } from '../../dist/model/memory-budgets.js'
 import type { Benchmark } from '../benchmark.js'

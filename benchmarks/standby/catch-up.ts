@@ -1,5 +1,5 @@
 // A standby with a memory limit of 256 MiB that was away while 2 GB were written. The benchmark fails if it passes that limit.
-import { formatCount } from '../../dist/cli/terminal/output.js'
+import { formatCount } from '../../dist/base/display.js'
 import type { Client } from '../../dist/client/client.js'
 import type { VltavaError } from '../../dist/model/errors.js'
 import type { Benchmark } from '../benchmark.js'

@@ -1,5 +1,5 @@
 // The age of the standby's point while 10,000 records a second are written, all in transactions.
-import { formatCount } from '../../dist/cli/terminal/output.js'
+import { formatCount } from '../../dist/base/display.js'
 import type { Benchmark } from '../benchmark.js'
 import { median } from '../cluster.js'
 import { paced } from './paced.js'

@@ -1,11 +1,11 @@
 // Display formatting of numbers and times. null means an unknown value.
-import { count } from '../../src/base/display.ts'
+import { formatCount } from '../../src/base/display.ts'
 
-export { byteSize, count, duration, plural } from '../../src/base/display.ts'
+export { byteSize, duration, formatCount as count, plural } from '../../src/base/display.ts'
 
 /** Like `count`, but keeps a small rate from reading 0. */
 export function rate(value: number): string {
-  return value < 10 ? String(Number(value.toFixed(2))) : count(value)
+  return value < 10 ? String(Number(value.toFixed(2))) : formatCount(value)
 }
 
 /** Returns a formatter for `2026-12-10 09:30:00.123`. Reuse it: creating one is slow. */

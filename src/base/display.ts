@@ -12,13 +12,13 @@ const BYTE_UNITS: readonly Unit[] = [
   ['TiB', 2 ** 40],
 ]
 
-export function count(value: number | null): string {
+export function formatCount(value: number | null): string {
   return value === null ? UNKNOWN : Math.round(value).toLocaleString('en-US')
 }
 
 /** Formats a count with its noun: "1 letter", "1,200 letters". */
 export function plural(value: number, noun: string): string {
-  return `${count(value)} ${noun}${value === 1 ? '' : 's'}`
+  return `${formatCount(value)} ${noun}${value === 1 ? '' : 's'}`
 }
 
 /** As short as possible: "1 KiB", "1.5 KiB", "200 KiB". */
@@ -27,7 +27,7 @@ export function byteSize(bytes: number | null): string {
 }
 
 /** With one decimal from a KiB on: "1.0 KiB", "200.0 KiB". */
-export function fixedByteSize(bytes: number): string {
+export function formatByteSize(bytes: number): string {
   const [unit, size] = largestUnit(bytes, BYTE_UNITS)
   return `${size === 1 ? bytes : (bytes / size).toFixed(1)} ${unit}`
 }

@@ -3,6 +3,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
+import { plural } from '../base/display.ts'
 import type { BrokerListing, Drained, DrainOptions as Wanted } from '../client/admin/broker-admin.ts'
 import { followMoves, type MoveRound, movesOff } from '../client/admin/reassign-calls.ts'
 import type { Client } from '../client/client.ts'
@@ -27,7 +28,7 @@ import {
   THROTTLE_OPTION,
   waitingText,
 } from './terminal/move-options.ts'
-import { formatColumns, painter, plural } from './terminal/output.ts'
+import { formatColumns, painter } from './terminal/output.ts'
 import { ProgressLine, progressBar } from './terminal/progress.ts'
 import { EXIT, isOutputTty, printJson, printToStderr, type Terminal } from './terminal/terminal.ts'
 import { parseId } from './terminal/text-options.ts'

@@ -2,12 +2,13 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { setTimeout as delay } from 'node:timers/promises'
+import { formatCount } from '../base/display.ts'
 import type { GroupDescription } from '../client/admin/group-description.ts'
 import type { Client } from '../client/client.ts'
 import { toVltavaError, VltavaError } from '../model/errors.ts'
 import { packageFile } from '../server/package-files.ts'
 import type { LocalCluster } from './local/local-cluster.ts'
-import { formatCount, formatSeconds } from './terminal/output.ts'
+import { formatSeconds } from './terminal/output.ts'
 
 const TOPIC = 'demo'
 /** How long the demo produces: long enough to show traffic before and after the leader is killed. */

@@ -4,6 +4,7 @@ import { createReadStream, mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Argument, type Command, Option } from 'commander'
+import { formatByteSize, formatCount, plural } from '../base/display.ts'
 import { createClient } from '../client/node.ts'
 import { packageFile } from '../server/package-files.ts'
 import { type DemoResult, runFailoverDemo } from './demo-story.ts'
@@ -16,7 +17,7 @@ import { DEMO_SCENARIOS, findScenarioByName, formatScenarioList } from './storie
 import type { DemoScenario } from './stories/stage.ts'
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
-import { formatByteSize, formatCount, formatSeconds, plural } from './terminal/output.ts'
+import { formatSeconds } from './terminal/output.ts'
 import { EXIT, printToStderr, type Terminal, UsageError } from './terminal/terminal.ts'
 
 const BROKER_COUNT = 3

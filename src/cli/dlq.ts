@@ -1,7 +1,7 @@
 // `vltava dlq list | replay | skip`. A dead letter, or letter for short, is a record that a group failed to process and wrote to a
 // dead-letter topic, with its source and its error. A letter is pending until it is replayed or skipped.
 import type { Command } from 'commander'
-import { printableLine } from '../base/display.ts'
+import { formatCount, plural, printableLine } from '../base/display.ts'
 import type { Client } from '../client/client.ts'
 import type { DeadLetterPosition } from '../client/dead-letters/dead-letter-options.ts'
 import type { DeadLetterTopicListing } from '../client/dead-letters/dead-letters.ts'
@@ -23,7 +23,7 @@ import {
   parseListLimit,
   printListing,
 } from './terminal/listings.ts'
-import { formatCount, jsonLine, painter, plural, table } from './terminal/output.ts'
+import { jsonLine, painter, table } from './terminal/output.ts'
 import { EXIT, printToStderr, type Terminal, UsageError } from './terminal/terminal.ts'
 
 const ERROR_MAX_CHARACTERS = 100

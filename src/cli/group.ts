@@ -2,7 +2,7 @@
 // accepts the command lines of rpk and kafka-consumer-groups. A verdict sums up the lag of a group or a partition; LAG_STATUS_HELP defines
 // each.
 import type { Command, OptionValues } from 'commander'
-import { printableLine } from '../base/display.ts'
+import { plural, printableLine } from '../base/display.ts'
 import type { GroupLagSummary } from '../client/admin/cluster-summary-admin.ts'
 import type { GroupAdmin, GroupListing } from '../client/admin/group-admin.ts'
 import type { GroupDescription, GroupPartition } from '../client/admin/group-description.ts'
@@ -20,7 +20,7 @@ import {
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { confirmNothingHidden, gapsNote, type Survey, surveyWithGaps } from './terminal/listings.ts'
-import { jsonLine, NO_PAINT, type Paint, painter, plural, table } from './terminal/output.ts'
+import { jsonLine, NO_PAINT, type Paint, painter, table } from './terminal/output.ts'
 import { collectRepeatedOption } from './terminal/repeated-options.ts'
 import {
   ADMIN_SPELLINGS,

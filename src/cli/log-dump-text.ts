@@ -1,11 +1,13 @@
 // Formats the items that `vltava log dump` finds in a node's files, as text or JSON.
+
+import { formatByteSize, plural } from '../base/display.ts'
 import type { RecordView } from '../formats/record/batch-reader.ts'
 import type { DirectoryOverview, LogOverview } from '../io/storage/inspect/directory-layout.ts'
 import type { DumpItem } from '../io/storage/inspect/file-dump.ts'
 import type { JournalOverview } from '../io/storage/inspect/journal-inspection.ts'
 import type { StateFile } from '../io/storage/inspect/state-files.ts'
 import { encodeBytes } from './records/record-json.ts'
-import { formatByteSize, formatColumns, plural } from './terminal/output.ts'
+import { formatColumns } from './terminal/output.ts'
 
 type BatchItem = Extract<DumpItem, { type: 'batch' }>
 type JournalEntryItem = Extract<DumpItem, { type: 'journal-entry' }>

@@ -3,7 +3,7 @@
 
 import { resolve } from 'node:path'
 import type { Command } from 'commander'
-import { printable } from '../base/display.ts'
+import { formatByteSize, plural, printable } from '../base/display.ts'
 import { silentLog } from '../base/log.ts'
 import { fileErrorCodeOf } from '../io/storage/files/file-system.ts'
 import {
@@ -18,7 +18,7 @@ import { createNodeEnvironment } from '../server/node-environment.ts'
 import { dumpItemAsJson, dumpItemAsText } from './log-dump-text.ts'
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
-import { formatByteSize, type Paint, painter, plural } from './terminal/output.ts'
+import { type Paint, painter } from './terminal/output.ts'
 import { ProgressLine } from './terminal/progress.ts'
 import { EXIT, jsonForOutput, printToStderr, type Terminal, UsageError, write } from './terminal/terminal.ts'
 import { parseInteger, parseOptionalInteger } from './terminal/text-options.ts'

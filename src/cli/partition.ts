@@ -2,7 +2,7 @@
 // never in the ISR and so delays no write; `promote` does the reverse. The messages call a synchronous replica a "voter", which has nothing
 // to do with the controllers' votes. `reassign` moves replicas to other brokers, like kafka-reassign-partitions.
 import type { Command } from 'commander'
-import { plural } from '../base/display.ts'
+import { formatByteSize, plural } from '../base/display.ts'
 import { splitList } from '../base/parsing.ts'
 import { decodeText } from '../base/unicode.ts'
 import type { Admin } from '../client/admin/admin.ts'
@@ -19,7 +19,7 @@ import { type CommonOptions, withClient, withConnectionOptions } from './termina
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { noteBrokerThrottle, parseThrottle, THROTTLE_OPTION, waitingText } from './terminal/move-options.ts'
-import { formatByteSize, table } from './terminal/output.ts'
+import { table } from './terminal/output.ts'
 import {
   EXIT,
   printJson,

@@ -1,7 +1,7 @@
 // `vltava queue jobs | status | retry | cancel | purge | result`: the commands that inspect and change the jobs of a queue. A job is "in
 // backoff" while it waits for its next attempt after a failure.
 import type { Command } from 'commander'
-import { duration, printableLine } from '../base/display.ts'
+import { duration, plural, printableLine } from '../base/display.ts'
 import {
   JOB_LIST_MAX,
   type JobAddress,
@@ -27,7 +27,7 @@ import { encodeBytes } from './records/record-json.ts'
 import { type CommonOptions, requireYes, withClient } from './terminal/client-options.ts'
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
-import { jsonLine, type Paint, painter, plural, table } from './terminal/output.ts'
+import { jsonLine, type Paint, painter, table } from './terminal/output.ts'
 import {
   EXIT,
   isOutputTty,

@@ -2,7 +2,7 @@
 // its set of delivery rules, such as attempts, backoff and rate limit. Workers normally set it with their options when they join. Pinning
 // it keeps them from changing it.
 import type { Command } from 'commander'
-import { duration, printableLine } from '../base/display.ts'
+import { duration, formatCount, plural, printableLine } from '../base/display.ts'
 import { unlessCallEnded } from '../client/admin/admin-call.ts'
 import type { QueueAdmin, QueueListing } from '../client/admin/queues/queue-admin.ts'
 import {
@@ -38,7 +38,7 @@ import {
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { confirmNothingHidden } from './terminal/listings.ts'
-import { formatCount, jsonLine, plural, table } from './terminal/output.ts'
+import { jsonLine, table } from './terminal/output.ts'
 import { collectRepeatedOption } from './terminal/repeated-options.ts'
 import { isOutputTty, printToStderr, type Terminal, UsageError, wallMs } from './terminal/terminal.ts'
 import {

@@ -1,6 +1,7 @@
 // `vltava quorum describe | add-voter | remove-voter | transfer`: shows and changes the controllers' Raft quorum. A learner is a controller
 // that follows the metadata log without a vote.
 import type { Command } from 'commander'
+import { formatCount } from '../base/display.ts'
 import type { QuorumDescription, QuorumMember } from '../client/admin/quorum-admin.ts'
 import { NON_VOTER_REASONS } from '../model/quorum-texts.ts'
 import {
@@ -11,7 +12,7 @@ import {
 } from './terminal/client-options.ts'
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
-import { formatColumns, formatCount, formatSeconds } from './terminal/output.ts'
+import { formatColumns, formatSeconds } from './terminal/output.ts'
 import { printJson, printToStderr, type Terminal } from './terminal/terminal.ts'
 import { parseId } from './terminal/text-options.ts'
 

@@ -1,7 +1,7 @@
 // `vltava timer list | schedule | cancel`. A timer is either a delayed record, which is published once, or a schedule, which publishes the
 // same record again and again, by a cron pattern or at an interval.
 import type { Command } from 'commander'
-import { duration } from '../base/display.ts'
+import { duration, plural } from '../base/display.ts'
 import { DURATION_FORMS, parseDurationMs } from '../base/units.ts'
 import type { PendingTimer, TimerCount } from '../client/admin/timer-admin.ts'
 import {
@@ -24,7 +24,7 @@ import {
   parseListLimit,
   printListing,
 } from './terminal/listings.ts'
-import { jsonLine, plural, table } from './terminal/output.ts'
+import { jsonLine, table } from './terminal/output.ts'
 import { EXIT, printToStderr, type Terminal, UsageError, wallMs } from './terminal/terminal.ts'
 import { checkTimerId, parsePair } from './terminal/text-options.ts'
 

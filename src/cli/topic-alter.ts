@@ -1,6 +1,7 @@
 // `vltava topic alter` adds partitions to a topic, and changes its configs and its replication factor. Those are separate requests, so it
 // validates the later ones first where it can.
 import type { Command } from 'commander'
+import { plural } from '../base/display.ts'
 import { splitList } from '../base/parsing.ts'
 import type { Admin } from '../client/admin/admin.ts'
 import type { ReplicationFactorProgress } from '../client/admin/replication-factor.ts'
@@ -14,7 +15,6 @@ import {
   parseThrottle,
   THROTTLE_OPTION,
 } from './terminal/move-options.ts'
-import { plural } from './terminal/output.ts'
 import { ProgressLine, progressBar } from './terminal/progress.ts'
 import { collectRepeatedOption } from './terminal/repeated-options.ts'
 import { ADMIN_SPELLINGS, withSpellings } from './terminal/spellings.ts'

@@ -1,6 +1,7 @@
 // `vltava topic create | delete | delete-records`, and the list of all subcommands of `vltava topic`. They also accept the command lines of
 // kcat, rpk and kafka-topics.
 import type { Command, OptionValues } from 'commander'
+import { plural } from '../base/display.ts'
 import type { Admin } from '../client/admin/admin.ts'
 import { DIFFERENCE_EVENTS } from '../client/admin/create-topic.ts'
 import type { Client } from '../client/client.ts'
@@ -15,7 +16,6 @@ import {
 } from './terminal/client-options.ts'
 import type { ConfigureCommand, RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
-import { plural } from './terminal/output.ts'
 import {
   ADMIN_SPELLINGS,
   NO_PATTERNS,

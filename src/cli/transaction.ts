@@ -1,7 +1,7 @@
 // `vltava transaction list | describe | abort`. A hanging transaction is open in a partition, but no coordinator will end it, so it blocks
 // read_committed consumers until an operator aborts it.
 import { type Command, Option } from 'commander'
-import { duration, printableLine, utcText } from '../base/display.ts'
+import { duration, plural, printableLine, utcText } from '../base/display.ts'
 import type {
   TransactionAdmin,
   TransactionDescription,
@@ -17,7 +17,7 @@ import {
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
 import { confirmNothingHidden } from './terminal/listings.ts'
-import { formatColumns, jsonLine, plural, table } from './terminal/output.ts'
+import { formatColumns, jsonLine, table } from './terminal/output.ts'
 import { EXIT, printToStderr, type Terminal, UsageError } from './terminal/terminal.ts'
 import { parseInteger, parseOptionalInteger, parsePartitionName } from './terminal/text-options.ts'
 

@@ -3,7 +3,7 @@
 
 import { createReadStream } from 'node:fs'
 import type { Command } from 'commander'
-import { printable, printableLine } from '../base/display.ts'
+import { formatCount, plural, printable, printableLine } from '../base/display.ts'
 import { splitList } from '../base/parsing.ts'
 import {
   CHECK_ID_BY_NAME,
@@ -21,7 +21,7 @@ import { VltavaError } from '../model/errors.ts'
 import { stripBom } from './records/input-text.ts'
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
-import { formatColumns, formatCount, formatSeconds, type Paint, painter, plural } from './terminal/output.ts'
+import { formatColumns, formatSeconds, type Paint, painter } from './terminal/output.ts'
 import { EXIT, jsonForOutput, printToStderr, type Terminal, UsageError, write } from './terminal/terminal.ts'
 import { parseQuantity } from './terminal/text-options.ts'
 

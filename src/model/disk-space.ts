@@ -1,5 +1,5 @@
 // Where replicas fit on the disks of the brokers. The controller and the planners of the admin client share these rules (ADR 114).
-import { fixedByteSize } from '../base/display.ts'
+import { formatByteSize } from '../base/display.ts'
 import { boolean, integer, struct } from '../base/schema.ts'
 import type { NodeId } from './ids.ts'
 
@@ -81,5 +81,5 @@ export class DiskRoom {
 }
 
 function sizeText(bytes: number): string {
-  return bytes < 1024 ? `${bytes} bytes` : fixedByteSize(bytes)
+  return bytes < 1024 ? `${bytes} bytes` : formatByteSize(bytes)
 }

@@ -1,7 +1,7 @@
 // Whatever a command prints as a duration or a rate, the flags read back to within the rounding of the text.
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { byteSize, count, duration, fixedByteSize } from '../../src/base/display.ts'
+import { byteSize, duration, formatByteSize, formatCount } from '../../src/base/display.ts'
 import { parseDurationMs, plainRate } from '../../src/base/units.ts'
 import { readQuotaValue } from '../../src/cli/security/quota.ts'
 import { parseThrottle } from '../../src/cli/terminal/move-options.ts'
@@ -42,7 +42,7 @@ function expectRoundTrip(
 it('durations', () => {
   expectRoundTrip(
     0,
-    (ms) => [duration(ms), formatSeconds(ms), `${count(ms)} ms`, ...configTexts('retention.ms', ms)],
+    (ms) => [duration(ms), formatSeconds(ms), `${formatCount(ms)} ms`, ...configTexts('retention.ms', ms)],
     (text) => [
       parseDuration(text, { option: '--wait', minMs: 0, maxMs: MAX }),
       parseQuantity(text, { option: '--linger', unit: 'ms', min: 0, max: MAX }),
@@ -58,7 +58,7 @@ it('byte rates', () => {
     1_024,
     (bytes) => [
       `${byteSize(bytes)}/s`,
-      `${fixedByteSize(bytes)}/s`,
+      `${formatByteSize(bytes)}/s`,
       `${bytes} bytes/s`,
       ...configTexts(THROTTLE, bytes),
     ],
@@ -74,7 +74,7 @@ it('byte rates', () => {
 it('other rates', () => {
   expectRoundTrip(
     1,
-    (rate) => [`${count(rate)}/s`, `${count(rate)} records/s`],
+    (rate) => [`${formatCount(rate)}/s`, `${formatCount(rate)} records/s`],
     (text) => [
       Number(plainRate(text, 'count')),
       (readQuotaValue('connection_creation_rate', text) as { value: number }).value,

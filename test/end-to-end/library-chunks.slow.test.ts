@@ -29,8 +29,8 @@ function scriptsLoadedBy(entry: string): Promise<readonly string[]> {
 
 describe('the chunks of the library', () => {
   it.each([
-    ['vltava/client', 14],
-    ['vltava', 15],
+    ['vltava/client', 13],
+    ['vltava', 14],
   ])(
     'import of %s -> %i files and msgpackr, without the server, ws, TLS or zlib',
     async (entry, fileCount) => {

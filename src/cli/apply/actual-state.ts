@@ -1,6 +1,7 @@
 // The current state of a cluster, as far as the caller's ACLs let it be seen. `vltava apply` compares it with a file, and `vltava export`
 // writes it to one.
 
+import { plural } from '../../base/display.ts'
 import type { Admin } from '../../client/admin/admin.ts'
 import type { Permissions } from '../../client/admin/permissions.ts'
 import type { OngoingReassignment } from '../../client/admin/reassign-calls.ts'
@@ -15,7 +16,6 @@ import { hasKeyIndex } from '../../model/keys.ts'
 import { PERMISSION_QUERY_RESOURCES_MAX } from '../../model/limits.ts'
 import type { Quota } from '../../model/quotas.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
-import { plural } from '../terminal/output.ts'
 
 export const MIN_ISR: TopicSettingName = 'min.insync.replicas'
 

@@ -2,11 +2,10 @@
 // the cluster has and the file lacks. `vltava apply --json` prints the types `Change` and `Extra` as they are defined here.
 
 import { unreachable } from '../../base/assert.ts'
-import { printableLine } from '../../base/display.ts'
+import { formatCount, plural, printableLine } from '../../base/display.ts'
 import { topicSettingOf } from '../../core/metadata/settings/topic-configs.ts'
 import { ACL_WILDCARD, type Acl } from '../../model/acls.ts'
 import { QUOTA_ENTITY_FIELDS, type QuotaEntity } from '../../model/quotas.ts'
-import { formatCount, plural } from '../terminal/output.ts'
 import { describeReplicaCounts } from './actual-state.ts'
 import { configText, type Problem, quotaText } from './apply-file.ts'
 

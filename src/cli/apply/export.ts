@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path'
 import type { Command } from 'commander'
 import { Document, isScalar, visit } from 'yaml'
 import { groupBy } from '../../base/collections.ts'
+import { formatByteSize } from '../../base/display.ts'
 import { starredPrefix, toPrincipal } from '../../client/common/acl-shorthands.ts'
 import {
   builtInReplicationFactor,
@@ -22,7 +23,6 @@ import { type CommonOptions, withClient, withConnectionOptions } from '../termin
 import type { RunAction } from '../terminal/command-entry.ts'
 import { confirmedWrite } from '../terminal/confirmed-write.ts'
 import { examples } from '../terminal/help.ts'
-import { formatByteSize } from '../terminal/output.ts'
 import { expandHome } from '../terminal/secret-file.ts'
 import { EXIT, printToStderr, type Terminal, wallMs } from '../terminal/terminal.ts'
 import {

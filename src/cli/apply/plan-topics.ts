@@ -4,7 +4,7 @@
 // before anything changes.
 //
 // To prune is to delete what the file does not list, which happens only on request. Otherwise the plan lists it as an extra.
-import { operand } from '../../base/display.ts'
+import { formatCount, operand, plural } from '../../base/display.ts'
 import { recordLossWarnings, withOldDefault } from '../../client/admin/retention/config-changes.ts'
 import {
   builtInReplicationFactor,
@@ -23,7 +23,6 @@ import type { AclOperation } from '../../model/acls.ts'
 import { hasKeyIndex } from '../../model/keys.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../model/limits.ts'
 import { hasWorkerTopicPrefix } from '../../model/topic-name.ts'
-import { formatCount, plural } from '../terminal/output.ts'
 import {
   type ActualState,
   type ActualTopic,

@@ -6,6 +6,7 @@
 // To *prune* is to delete what the cluster has and the file lacks. Without `--prune`, such things stay, and the plan lists them as
 // `extras`. A plan with any `problems` is not applied. A section is `Unreadable` if the cluster would not list it.
 
+import { formatCount } from '../../base/display.ts'
 import { DEAD_LETTER_TOPIC_CONFIG } from '../../core/metadata/settings/group-configs.ts'
 import {
   ACL_WILDCARD,
@@ -21,7 +22,6 @@ import { QUEUE_PAUSED_CONFIG, QUEUE_PINNED_CONFIG } from '../../model/queues/que
 import { type Quota, type QuotaEntity, type QuotaValues, quotaKey } from '../../model/quotas.ts'
 import { THROTTLE_SETTINGS } from '../../model/reassignment-throttle.ts'
 import { hasWorkerTopicPrefix } from '../../model/topic-name.ts'
-import { formatCount } from '../terminal/output.ts'
 import { type ActualState, type Configs, isUnreadable, type Unreadable } from './actual-state.ts'
 import {
   type DesiredConfigs,

@@ -1,5 +1,7 @@
 // Reads the section `acls` of an apply file. Each entry is like one `vltava acl add`: it stands for an ACL for each combination of its
 // principals, hosts, resources and operations. A role, such as `producer`, stands for the operations that such a client needs.
+
+import { formatCount } from '../../base/display.ts'
 import {
   looksLikeSeveralPrincipals,
   OPERATIONS_BY_CLIENT_ROLE,
@@ -21,7 +23,6 @@ import {
   withCanonicalHost,
 } from '../../model/acls.ts'
 import { ACLS_MAX } from '../../model/limits.ts'
-import { formatCount } from '../terminal/output.ts'
 import { parseChoice } from '../terminal/text-options.ts'
 import type { Located } from './apply-file.ts'
 import { type Fields, quote, type ValueReader, type YamlValue } from './value-reader.ts'

@@ -15,11 +15,11 @@ import {
   type YAMLMap,
   YAMLParseError,
 } from 'yaml'
+import { formatCount } from '../../base/display.ts'
 import { editDistance } from '../../base/parsing.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { APPLY_FILE_DEPTH_MAX, APPLY_FILE_VALUES_MAX } from '../../model/limits.ts'
 import { countEntries, firstSyntaxError } from '../../server/yaml-syntax.ts'
-import { formatCount } from '../terminal/output.ts'
 import { UsageError } from '../terminal/terminal.ts'
 import type { Located, Problem } from './apply-file.ts'
 

@@ -3,13 +3,12 @@
 // The load is a schedule. `dueMs` is the time at which a record should be sent, and its latency counts from then.
 
 import { setTimeout as delay } from 'node:timers/promises'
-import { operand } from '../../base/display.ts'
+import { operand, plural } from '../../base/display.ts'
 import type { OnSettled } from '../../client/common/records.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'
 import type { Producer } from '../../client/producer/producer.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { readTopics } from '../records/topic-reader.ts'
-import { plural } from '../terminal/output.ts'
 import type { BenchStats } from './bench-stats.ts'
 import { type BenchKeys, type BenchLimits, type BenchValues, type LoadSpec, scheduleSends } from './load.ts'
 

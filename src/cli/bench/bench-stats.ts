@@ -1,7 +1,8 @@
 // Measures the throughput and the latencies of a benchmark, and formats them for the progress line and the report.
 
 import { createHistogram } from 'node:perf_hooks'
-import { formatByteSize, formatCount, formatSeconds, plural } from '../terminal/output.ts'
+import { formatByteSize, formatCount, plural } from '../../base/display.ts'
+import { formatSeconds } from '../terminal/output.ts'
 
 const HISTOGRAM_BAR_COLUMNS = 40
 

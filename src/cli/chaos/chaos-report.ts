@@ -1,7 +1,9 @@
 // The result of a chaos run, as text, as JSON and as an exit code. The history is the record of all client operations.
+
+import { formatCount, plural } from '../../base/display.ts'
 import type { CheckedHistory } from '../../core/history-checker/check-history.ts'
 import type { HistoryEvent, TopicPartitionKey } from '../../core/history-checker/history.ts'
-import { formatCount, formatSeconds, NO_PAINT, type Paint, plural } from '../terminal/output.ts'
+import { formatSeconds, NO_PAINT, type Paint } from '../terminal/output.ts'
 import { EXIT } from '../terminal/terminal.ts'
 import { CHAOS_FAULT_NAMES, type ChaosFaultName } from './chaos-faults.ts'
 

@@ -1,5 +1,6 @@
 // vltava cluster balance: spreads replicas and preferred leaders evenly over the brokers.
 import type { Command } from 'commander'
+import { formatByteSize, formatCount, plural } from '../../base/display.ts'
 import type { Admin } from '../../client/admin/admin.ts'
 import type { BalanceProgress, BalanceResult } from '../../client/admin/balance/balance-cluster.ts'
 import { type BalancePlan, copiedReplicas } from '../../client/admin/balance/balance-plan.ts'
@@ -18,7 +19,7 @@ import {
   THROTTLE_OPTION,
   waitingText,
 } from '../terminal/move-options.ts'
-import { formatByteSize, formatColumns, formatCount, plural } from '../terminal/output.ts'
+import { formatColumns } from '../terminal/output.ts'
 import { ProgressLine, progressBar } from '../terminal/progress.ts'
 import { EXIT, printJson, printToStderr, type Terminal } from '../terminal/terminal.ts'
 

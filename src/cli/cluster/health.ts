@@ -1,6 +1,6 @@
 // vltava cluster health: checks any cluster over the network.
 import type { Command } from 'commander'
-import { printableLine, shellQuote, withOptions } from '../../base/display.ts'
+import { formatByteSize, formatCount, printableLine, shellQuote, withOptions } from '../../base/display.ts'
 import { HEALTH_TIMEOUT_RANGE_MS, HEALTH_WAIT_MAX_MS } from '../../client/admin/health/check-health.ts'
 import type {
   BrokerHealth,
@@ -18,14 +18,7 @@ import {
 } from '../terminal/client-options.ts'
 import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
-import {
-  formatByteSize,
-  formatColumns,
-  formatCount,
-  painter,
-  table,
-  withFlagNames,
-} from '../terminal/output.ts'
+import { formatColumns, painter, table, withFlagNames } from '../terminal/output.ts'
 import { EXIT, isOutputTty, printJson, printToStderr, type Terminal } from '../terminal/terminal.ts'
 import { parseDuration } from '../terminal/text-options.ts'
 

@@ -4,6 +4,7 @@
 import { relative, resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
+import { plural } from '../../base/display.ts'
 import type { ClusterDescription } from '../../client/admin/admin.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { expandTilde, type NodeConfig } from '../../server/config.ts'
@@ -43,7 +44,7 @@ import {
 } from '../terminal/client-options.ts'
 import type { RunAction } from '../terminal/command-entry.ts'
 import { examples, gatewayGreeting } from '../terminal/help.ts'
-import { formatColumns, painter, plural } from '../terminal/output.ts'
+import { formatColumns, painter } from '../terminal/output.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import { DEFAULT_DATA_DIR } from '../terminal/security-options.ts'
 import {

@@ -2,7 +2,7 @@
 // and leaders move, the votes of the controller quorum move, and the former nodes, which are standbys by then, get their first points. The
 // admin client does the work, and this file prints its progress.
 import type { Command } from 'commander'
-import { printableLine } from '../../base/display.ts'
+import { formatCount, plural, printableLine } from '../../base/display.ts'
 import type { Client } from '../../client/client.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { MoveProgress } from '../../model/standby/move-progress.ts'
@@ -10,7 +10,6 @@ import { nodesText } from '../../model/standby/standby-status.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
-import { formatCount, plural } from '../terminal/output.ts'
 import { ProgressLine, progressBar } from '../terminal/progress.ts'
 import { printJson, printToStderr, type Terminal } from '../terminal/terminal.ts'
 import { parseNodeIds } from '../terminal/text-options.ts'

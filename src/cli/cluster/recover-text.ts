@@ -1,7 +1,7 @@
 // The output of `vltava cluster recover`, which restarts a cluster from one surviving node after most controllers are lost. The command
 // prints a plan of what is kept and lost, and after the recovery the next steps. With `--join`, it prepares another old node to join the
 // recovered cluster.
-import { byteSize, duration, utcText } from '../../base/display.ts'
+import { byteSize, duration, formatCount, plural, utcText } from '../../base/display.ts'
 import type {
   LocalLog,
   PartitionAssessment,
@@ -12,7 +12,7 @@ import type { CopyComparison } from '../../core/metadata/recovery/compare-copies
 import type { NodeId } from '../../model/ids.ts'
 import type { JoinReport } from '../../server/recovery/join-recovered-cluster.ts'
 import type { RecoveryReport, StandbyRecovery } from '../../server/recovery/recover-directory.ts'
-import { formatCount, plural, table } from '../terminal/output.ts'
+import { table } from '../terminal/output.ts'
 
 const OUTCOMES: Readonly<Record<PartitionOutcome, { readonly label: string; readonly effect: string }>> = {
   'in-sync': {

@@ -3,8 +3,8 @@
 // into the target offset from which the group would skip nothing.
 
 import { countWhile } from '../../base/collections.ts'
+import { plural } from '../../base/display.ts'
 import { MIGRATE_DUPLICATE_WINDOW_RECORDS, MIGRATE_KEYS_PER_PASS_MAX } from '../../model/limits.ts'
-import { plural } from '../terminal/output.ts'
 import {
   type Comparison,
   DeletionBudget,

@@ -7,8 +7,9 @@
 //   as unverified.
 //
 // The comparison also translates each group's committed offset into the target offset of the group's first unread record.
+
+import { plural } from '../../base/display.ts'
 import { MIGRATE_DUPLICATE_WINDOW_RECORDS } from '../../model/limits.ts'
-import { plural } from '../terminal/output.ts'
 import {
   type Comparison,
   DeletionBudget,

@@ -1,7 +1,6 @@
 // The warnings and problems that `vltava migrate` reports.
-import { printableLine } from '../../base/display.ts'
+import { formatCount, printableLine } from '../../base/display.ts'
 import { MIGRATE_NAMES_SHOWN_MAX } from '../../model/limits.ts'
-import { formatCount } from '../terminal/output.ts'
 
 /** Something that the user must know. Scripts branch on `code`. */
 export interface Finding {

@@ -3,7 +3,7 @@
 //
 // The *switch* is the later step at which the clients move to the target. Until then, the target's topics have some configs
 // (`CONFIGS_DURING_COPY`) that let them take the copied records unchanged.
-import { shellQuote } from '../../base/display.ts'
+import { plural, shellQuote } from '../../base/display.ts'
 import {
   ACL_OPERATIONS,
   ACL_PATTERNS,
@@ -29,7 +29,7 @@ import {
   type NewTopic,
 } from '../kafka-client/admin-calls.ts'
 import type { KafkaCluster } from '../kafka-client/kafka-cluster.ts'
-import { plural, table } from '../terminal/output.ts'
+import { table } from '../terminal/output.ts'
 import { EXIT, printJson, type Terminal } from '../terminal/terminal.ts'
 import { Findings, formatFindings } from './findings.ts'
 import { MigrationFiles } from './migration-files.ts'

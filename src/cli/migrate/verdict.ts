@@ -4,10 +4,10 @@
 //
 // Unverified records are those that only the target has. A comparison's `doubt` says why the source cannot simply have deleted them.
 
+import { plural } from '../../base/display.ts'
 import type { TopicPartition } from '../../client/common/records.ts'
 import { partitionName } from '../../model/ids.ts'
 import type { CommittedOffset } from '../kafka-client/admin-calls.ts'
-import { plural } from '../terminal/output.ts'
 import type { Comparison } from './comparison.ts'
 import { type Finding, Findings } from './findings.ts'
 import { isSkippedByMirrorMaker } from './sides.ts'

@@ -1,6 +1,7 @@
 // `vltava backup create | list | verify | check-store | delete`. The brokers do the work in the object store; these commands start it and
 // print its progress.
 import type { Command } from 'commander'
+import { formatByteSize, plural } from '../../base/display.ts'
 import type { BackupDescription } from '../../client/admin/object-storage/backup-admin.ts'
 import {
   type CommonOptions,
@@ -11,7 +12,7 @@ import {
 import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { formatUtcSeconds } from '../terminal/listings.ts'
-import { formatByteSize, jsonLine, painter, plural, printStateToStderr, table } from '../terminal/output.ts'
+import { jsonLine, painter, printStateToStderr, table } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress.ts'
 import { EXIT, printToStderr, type Terminal } from '../terminal/terminal.ts'
 

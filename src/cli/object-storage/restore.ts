@@ -5,7 +5,7 @@
 // A restore's status is `creating`, then `downloading`, and then `copying`: its topics are usable, but it still needs the backup. It ends
 // as `complete` or `incomplete`.
 import { type Command, Option } from 'commander'
-import { printableLine } from '../../base/display.ts'
+import { formatByteSize, plural, printableLine } from '../../base/display.ts'
 import {
   incompleteRestoreError,
   type RestoreAdmin,
@@ -20,7 +20,7 @@ import {
 import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { formatUtcSeconds } from '../terminal/listings.ts'
-import { formatByteSize, jsonLine, painter, plural, printStateToStderr, table } from '../terminal/output.ts'
+import { jsonLine, painter, printStateToStderr, table } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import { printToStderr, type Terminal, UsageError } from '../terminal/terminal.ts'

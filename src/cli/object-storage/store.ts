@@ -2,6 +2,7 @@
 // data directories shares its id with another history, and only one of the two may upload and delete there. The command first shows what
 // the takeover means.
 import type { Command } from 'commander'
+import { formatByteSize, plural } from '../../base/display.ts'
 import type { TakeoverPlan } from '../../client/admin/object-storage/store-admin.ts'
 import {
   type CommonOptions,
@@ -11,7 +12,7 @@ import {
 } from '../terminal/client-options.ts'
 import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
-import { formatByteSize, jsonLine, plural, table } from '../terminal/output.ts'
+import { jsonLine, table } from '../terminal/output.ts'
 import { EXIT, printToStderr, type Terminal } from '../terminal/terminal.ts'
 
 interface TakeOverOptions extends CommonOptions {

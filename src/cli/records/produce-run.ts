@@ -1,19 +1,12 @@
 // Sends the parsed input of `vltava produce`, counts the outcomes, and prints the summary. A record that is refused does not stop the
 // others. A cluster that does not take records ends the run, so that what is left can be sent later, in order.
-import { printableLine } from '../../base/display.ts'
+import { formatByteSize, formatCount, plural, printableLine } from '../../base/display.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../../client/common/records.ts'
 import { Producer } from '../../client/producer/producer.ts'
 import type { Delayed } from '../../client/producer/timer-record.ts'
 import { TokenPositions } from '../../client/reads/token-positions.ts'
 import { type ErrorName, toVltavaError, VltavaError } from '../../model/errors.ts'
-import {
-  formatByteSize,
-  formatCount,
-  formatSeconds,
-  jsonLine,
-  plural,
-  withFlagNames,
-} from '../terminal/output.ts'
+import { formatSeconds, jsonLine, withFlagNames } from '../terminal/output.ts'
 import { BlockedProducerReporter, ProgressLine, progressBar } from '../terminal/progress.ts'
 import { EXIT, printToStderr, type Terminal, UsageError } from '../terminal/terminal.ts'
 import type { InputBytes } from './input-bytes.ts'

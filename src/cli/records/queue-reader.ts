@@ -2,6 +2,7 @@
 // has acquired goes back to the queue without losing an attempt.
 import { setImmediate as afterIo, setTimeout as delay } from 'node:timers/promises'
 import { deferred } from '../../base/async/promises.ts'
+import { plural } from '../../base/display.ts'
 import {
   describePauseReason,
   type QueueDescription,
@@ -14,7 +15,6 @@ import { bytes } from '../../client/typed/codecs/codec.ts'
 import type { QueueWorker } from '../../client/typed/workers/queue-worker.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import { confirmedWrite } from '../terminal/confirmed-write.ts'
-import { plural } from '../terminal/output.ts'
 import { printToStderr, type Terminal } from '../terminal/terminal.ts'
 
 /** The most records of one topic that the command acquires at a time. Other workers cannot get them while a pager blocks stdout. */

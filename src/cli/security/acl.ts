@@ -1,5 +1,6 @@
 // `vltava acl add | list | remove`, and the expansion of their flags into ACLs and ACL filters.
 import type { Command } from 'commander'
+import { plural } from '../../base/display.ts'
 import {
   looksLikeSeveralPrincipals,
   OPERATIONS_BY_CLIENT_ROLE,
@@ -23,7 +24,7 @@ import { formatDistinguishedName, parseDistinguishedName } from '../../model/dis
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
-import { jsonLine, plural, table } from '../terminal/output.ts'
+import { jsonLine, table } from '../terminal/output.ts'
 import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import { EXIT, printToStderr, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { parseChoice, splitCommas } from '../terminal/text-options.ts'

@@ -2,11 +2,11 @@
 // topics. The standby falls behind on the credits, and then all other nodes crash. The recovery returns to the standby's point, so later
 // transfers are lost, but none is half done. `stage` is the demo's in-process cluster.
 
+import { formatCount, plural } from '../../base/display.ts'
 import { text } from '../../client/typed/codecs/schema-codecs.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { recoveryLossText } from '../../model/standby/standby-status.ts'
-import { formatCount, plural } from '../terminal/output.ts'
 import { BROKERS, CONTROLLER, formatKeyRanges, STANDBY } from './labels.ts'
 import type { DemoAssertion, DemoScenario, DemoScenarioCluster, TopicInspector } from './stage.ts'
 

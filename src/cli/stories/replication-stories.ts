@@ -2,9 +2,10 @@
 // claims, which are checked and printed at the end.
 
 import { mayBeUnawaited } from '../../base/async/promises.ts'
+import { formatCount } from '../../base/display.ts'
 import type { LeaderElected } from '../../client/admin/elections.ts'
 import type { Producer } from '../../client/producer/producer.ts'
-import { formatCount, formatSeconds } from '../terminal/output.ts'
+import { formatSeconds } from '../terminal/output.ts'
 import {
   BROKERS,
   CONTROLLER,

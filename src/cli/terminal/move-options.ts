@@ -1,6 +1,6 @@
 // The options and messages that `broker drain`, `cluster balance`, `partition reassign` and `topic alter` share.
 
-import { operand } from '../../base/display.ts'
+import { formatByteSize, operand } from '../../base/display.ts'
 import { plainRate } from '../../base/units.ts'
 import type { Admin } from '../../client/admin/admin.ts'
 import type { StuckPartition } from '../../client/admin/drain-plan.ts'
@@ -12,7 +12,6 @@ import {
 import { isNoLimit } from '../../client/common/config-text.ts'
 import { partitionName } from '../../model/ids.ts'
 import { THROTTLE_RANGE, THROTTLE_SETTINGS } from '../../model/reassignment-throttle.ts'
-import { formatByteSize } from './output.ts'
 import { printToStderr, type Terminal } from './terminal.ts'
 import { parseInteger, parseQuantity } from './text-options.ts'
 

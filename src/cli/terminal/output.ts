@@ -4,8 +4,6 @@ import { styleText } from 'node:util'
 import { printableLine } from '../../base/display.ts'
 import { isOutputTty, type Terminal } from './terminal.ts'
 
-export { count as formatCount, fixedByteSize as formatByteSize, plural } from '../../base/display.ts'
-
 /** The headers of the columns whose cells begin with a state, as in "alive, controller" or "stalled: no commit". */
 const STATE_HEADERS: ReadonlySet<string> = new Set(['STATE', 'STATUS', 'VERDICT', 'RESULT'])
 

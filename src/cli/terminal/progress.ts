@@ -1,7 +1,7 @@
 // What a long command shows on stderr while it runs: a progress line, and the reason why its producer is stalled.
 
+import { plural } from '../../base/display.ts'
 import type { ProducerHealth } from '../../client/producer/producer.ts'
-import { plural } from './output.ts'
 import { printToStderr, type Terminal } from './terminal.ts'
 
 const REDRAW_INTERVAL_MS = 500

@@ -1,5 +1,6 @@
 // `vltava topic list | describe` show the topics with their sizes, and one topic with its partitions.
 import type { Command } from 'commander'
+import { formatByteSize } from '../../base/display.ts'
 import type { TopicDescription, TopicListing } from '../../client/admin/describe-topic.ts'
 import { replicationFactorOf } from '../../client/cluster/cluster-view.ts'
 import { describeDamagedTier } from '../../model/object-storage/offset-ranges.ts'
@@ -8,7 +9,7 @@ import { type CommonOptions, withClient, withConnectionOptions } from '../termin
 import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
 import { confirmNothingHidden, gapsNote, type Survey, surveyWithGaps } from '../terminal/listings.ts'
-import { formatByteSize, formatSeconds, table } from '../terminal/output.ts'
+import { formatSeconds, table } from '../terminal/output.ts'
 import { ADMIN_SPELLINGS, NO_PATTERNS, OUTPUT_SPELLINGS, withSpellings } from '../terminal/spellings.ts'
 import { isOutputTty, printJson, printToStderr, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { inPlaceText } from './topic-download.ts'

@@ -1,12 +1,11 @@
 // `vltava topic download`. A topic that was restored "in place" reads its old records from the object store. This command has the brokers
 // download those records to all replicas.
 import type { Command } from 'commander'
-import { operand } from '../../base/display.ts'
+import { formatByteSize, operand, plural } from '../../base/display.ts'
 import type { InPlaceHistory } from '../../client/admin/object-storage/restore-admin.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import type { RunAction } from '../terminal/command-entry.ts'
 import { examples } from '../terminal/help.ts'
-import { formatByteSize, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress.ts'
 import { ADMIN_SPELLINGS, withSpellings } from '../terminal/spellings.ts'
 import { printToStderr, type Terminal } from '../terminal/terminal.ts'

@@ -4,6 +4,7 @@
 // elected, or null if none can be. A replica's `lostRecords` is null if its loss is unknown. `isEligible` means that it is known to have
 // every acknowledged record, and `lostAtStart` has its offsets below the start of the new leader's log.
 import { groupBy } from '../../base/collections.ts'
+import { plural } from '../../base/display.ts'
 import type { Admin } from '../../client/admin/admin.ts'
 import type {
   ReplicaInElection,
@@ -15,7 +16,7 @@ import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import { promotionAdvice } from '../../model/offline-cause.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import { askForYes } from '../terminal/confirm.ts'
-import { plural, table } from '../terminal/output.ts'
+import { table } from '../terminal/output.ts'
 import { EXIT, printJson, printToStderr, type Terminal, UsageError, write } from '../terminal/terminal.ts'
 
 interface UncleanElectionOptions {

@@ -3,7 +3,7 @@
 //
 // The client converts units before it sends a request, so they also work with brokers that know none, and the Kafka listener stays as
 // strict as Kafka.
-import { byteSize, count, duration } from '../../base/display.ts'
+import { byteSize, duration, formatCount } from '../../base/display.ts'
 import {
   DURATION_FORMS,
   plainConfigRate,
@@ -90,7 +90,7 @@ export function configText(name: string, value: string): string {
   const exact = inLargestExactUnit(name, value)
   if (exact === null) return value
   const perSecond = /\.(rate|per\.second)$/.test(name) ? '/s' : ''
-  const text = `${count(exact.amount)} ${exact.shown}${perSecond}`
+  const text = `${formatCount(exact.amount)} ${exact.shown}${perSecond}`
   const rounded = (configUnit(name) === 'bytes' ? byteSize : duration)(exact.total)
   return exact.amount < 1_000 || rounded.endsWith(` ${exact.shown}`)
     ? text

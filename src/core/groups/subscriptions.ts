@@ -1,5 +1,9 @@
 // Helpers for the subscriptions of a group's members, which name the topics that each member wants. They tell the coordinator which topics
 // the group reads, whether a subscription or a topic has changed, which assignor to use, and how long it must pause between runs.
+//
+// A pattern of Kafka's members is resolved for the whole group (ADR 51): the heartbeat that first sees a change updates every member with
+// that pattern, in one rebalance. Those members get only the matching topics that all of them may describe. The matches have no record of
+// their own. A member's record has those of its last write, and a new coordinator finds later ones in the stored assignments.
 import type { PartitionKey, TopicName } from '../../model/ids.ts'
 import { type TopicCatalog, toAssignedTopics } from './context.ts'
 import type { MemberMetadata } from './group-records.ts'

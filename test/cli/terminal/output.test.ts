@@ -1,12 +1,7 @@
 import { describe, expect, it } from 'vitest'
+import { formatByteSize, formatCount, plural } from '../../../src/base/display.ts'
 import { recordToJson } from '../../../src/cli/records/record-json.ts'
-import {
-  formatByteSize,
-  formatColumns,
-  formatCount,
-  formatSeconds,
-  plural,
-} from '../../../src/cli/terminal/output.ts'
+import { formatColumns, formatSeconds } from '../../../src/cli/terminal/output.ts'
 
 describe('text for people', () => {
   it('columns: rows -> aligned, the last column not padded', () => {

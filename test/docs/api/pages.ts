@@ -161,7 +161,7 @@ export const PAGES: readonly Page[] = [
     title: 'Admin for timers',
     purpose: 'List and count delayed records.',
     intro: `\`client.admin.timers\` does from code what \`vltava timer list\` does from a shell. For a walkthrough, see ${guide('Delayed delivery', 'delayed-delivery')}.`,
-    sources: /^src\/(?:client\/admin\/timer-|model\/timers\/)/,
+    sources: /^src\/(?:client\/admin\/timer-|model\/timers\.)/,
     main: ['TimerAdmin'],
   },
   {

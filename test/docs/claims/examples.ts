@@ -236,19 +236,21 @@ const OTHERS: Examples = {
     expect([(await run()).lines, (await run()).lines]).toEqual([[], ['The topic was already gone.']])
   }),
   'server/config': prints('7101 ./data'),
-  'server/embedded-broker': async ({ run }) => {
-    // The second start needs the lock that the first one held.
-    for (let starts = 0; starts < 2; starts++) {
-      const sample = await run()
-      expect(sample.lines).toEqual([like(/^listening at ws:/)])
-      await sample.terminate()
-    }
-  },
   'server/node-server': async ({ run, directory }) => {
     const { lines } = await run({ replace: { "'./data'": JSON.stringify(directory) } })
     expect(lines).toEqual([like(/^listening at ws:/)])
   },
-  'server/start-broker': leavesIn('events', 'started'),
+  'server/start-broker': [
+    leavesIn('events', 'started'),
+    async ({ run }) => {
+      // The second start needs the lock that the first one held.
+      for (let starts = 0; starts < 2; starts++) {
+        const sample = await run()
+        expect(sample.lines).toEqual([like(/^listening at ws:/)])
+        await sample.terminate()
+      }
+    },
+  ],
   'testing/cluster/start-cluster': leavesIn('greetings', 'hello'),
   'testing/cluster/test-cluster': [
     leavesIn('orders', '3 apples'),

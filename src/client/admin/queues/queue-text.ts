@@ -1,6 +1,6 @@
 // The words for jobs and their states, and for a queue's order, limits and conflicts, which the CLI, the console and the health check
 // share.
-import { count, plural } from '../../../base/display.ts'
+import { formatCount, plural } from '../../../base/display.ts'
 import type { JobState } from '../../../model/queues/jobs.ts'
 import {
   burstSuffix,
@@ -60,7 +60,7 @@ export function jobControlTexts(
   const { ordersByKey, concurrencyLimit, rateLimit, backoffJitterPercent } = policy
   return {
     order: ordersByKey ? 'by key' : 'none',
-    concurrency: concurrencyLimit ? count(concurrencyLimit) : 'none',
+    concurrency: concurrencyLimit ? formatCount(concurrencyLimit) : 'none',
     rate: rateLimit ? rateLimitText(rateLimit) : 'none',
     jitter: backoffJitterPercent ? `${backoffJitterPercent}%` : 'none',
   }

@@ -2,7 +2,7 @@
 // until space is freed (DiskSpaceMonitor), or *slow* (DiskMeter).
 
 import { type Clock, type Timer, untilNextTickMs } from '../../../base/clock.ts'
-import { fixedByteSize } from '../../../base/display.ts'
+import { formatByteSize } from '../../../base/display.ts'
 import type { Log } from '../../../base/log.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import {
@@ -349,7 +349,7 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
 }
 
 function formatBytes(bytes: number): string {
-  return bytes < 1024 ? `${Math.floor(bytes)} bytes` : fixedByteSize(bytes)
+  return bytes < 1024 ? `${Math.floor(bytes)} bytes` : formatByteSize(bytes)
 }
 
 /** The figures of a DiskMeter cover the current period and the one before. */
