@@ -271,6 +271,8 @@ const PAGE_BY_NAME: Readonly<Record<string, string>> = {
   DelayOptions: 'producer.md',
   DeletedUser: 'admin-timers.md',
   IsolationLevel: 'consumer.md',
+  JobState: 'admin-queues.md',
+  ListedJobState: 'admin-queues.md',
   TopicPartition: 'consumer.md',
   TransactionState: 'admin-transactions.md',
   WorkerTransaction: 'worker.md',
