@@ -53,7 +53,7 @@ describe('vltava/testing: fake timers', () => {
       .filter(([path]) => /^src\/(client|io\/net|broker|controller|io\/storage|security|kafka)\//.test(path))
       .flatMap(([path, module]) =>
         globalReferences({ tree, module, names, inTypes: false }).map(
-          ({ text }) => `${path}: import ${text} from microtask.ts or real-timers.ts`,
+          ({ text }) => `${path}: import ${text} from microtask.ts or node-clock.ts`,
         ),
       )
     expect(uses).toEqual([])

@@ -1,7 +1,7 @@
 // Reads the records to which a key index points.
 //
 // A lookup reads one record without its whole batch, which may be far larger. Its entry has the record's *extent*, which is its position
-// and approximate length within the batch, and a checksum over the batch header and the record (core/keys/record-extent.ts).
+// and approximate length within the batch, and a checksum over the batch header and the record (core/keys/key-entry.ts).
 //
 // An *erasure marker* is a record that asks every replica to remove all older records of its key. The index knows the offsets of the
 // markers in its log.
