@@ -5,9 +5,10 @@ import { addCommands } from '../../src/cli/terminal/command-entry.ts'
 
 // Commander's types do not connect the declared arguments with the parameters of an action.
 it('the action of every command -> takes each of its arguments, the options and the terminal', async () => {
-  const { mock, mockRestore } = vi.spyOn(Command.prototype, 'action')
-  onTestFinished(mockRestore)
-  await addCommands(new Command(), COMMANDS, undefined, (action) => action as () => Promise<void>)
+  const action = vi.spyOn(Command.prototype, 'action')
+  const { mock } = action
+  onTestFinished(() => action.mockRestore())
+  await addCommands(new Command(), COMMANDS, undefined, (run) => run as () => Promise<void>)
   const commands = mock.contexts as readonly Command[]
   expect(commands.length).toBeGreaterThan(COMMANDS.length)
   const wrong = commands.filter(

@@ -354,8 +354,9 @@ export class ConsumerCoordinator {
     await this.#rebalancer.close()
     this.assignment.close()
     this.topicWatcher.close()
-    if (this.exactlyOnce !== null) await this.exactlyOnce.close()
-    else this.#member?.committer.close()
+    const committer = this.#member?.committer
+    if (committer instanceof ExactlyOnceCommitter) await committer.close()
+    else committer?.close()
     await this.#member?.membership.leave()
     this.#earlyCommits.close()
     this.#hasClosed = true
