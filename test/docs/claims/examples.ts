@@ -251,8 +251,8 @@ const OTHERS: Examples = {
       }
     },
   ],
-  'testing/cluster/start-cluster': leavesIn('greetings', 'hello'),
   'testing/cluster/test-cluster': [
+    leavesIn('greetings', 'hello'),
     leavesIn('orders', '3 apples'),
     leavesIn('reminders', 'Your trial ends tomorrow'),
   ],

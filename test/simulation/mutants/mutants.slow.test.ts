@@ -96,7 +96,7 @@ describe('mutants', () => {
     const { edit, ...mutant } = mutantOf('M1')
     const gone = { ...mutant, edit: { ...edit, text: 'no such text' } }
     expect(() => mutatedSource(gone)).toThrow(
-      /M1 does not fit .*produce-flow\.ts has 0 times.*\nno such text/,
+      /M1 does not fit .*produce-handler\.ts has 0 times.*\nno such text/,
     )
     const twice = { ...mutant, edit: { ...edit, text: 'await' } }
     expect(() => mutatedSource(twice)).toThrow(/has \d+ times, instead of once/)
