@@ -35,7 +35,7 @@ export class FollowerLogChanges {
   readonly #host: RoleHost
   readonly #log: PartitionLog
   readonly #stateMachine: PartitionFollower
-  /** Is told when consumers must not read, and knows whether the follower role has ended. */
+  /** Is notified when consumers must not read, and knows whether the follower role has ended. */
   readonly #replica: ReadableFollower
   /** Whether to save the records that a forced recovery has given up. The state of groups and transactions is of no use to an operator. */
   readonly #savesGivenUpTail: boolean

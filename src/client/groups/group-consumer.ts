@@ -412,7 +412,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     }
     return {
       // A test cluster calls this while a test waits. Without an early commit, the group would look stalled after a skip of time,
-      // and retention could pass its offsets. A partition with `hasUncommittedOffset` has a commit under way already.
+      // and retention could pass its offsets. A partition with `hasUncommittedOffset` already has a commit in progress.
       flush: () => {
         if (uncommitted().some((one) => !one.hasUncommittedOffset)) this.#coordinator.autoCommitNow()
       },

@@ -104,7 +104,7 @@ export class Router implements Dispatcher {
   #rejectedCalls = 0
   #droppedCalls = 0
 
-  /** @param onPeerApiDenied is told when a client calls an API that only other nodes may call */
+  /** @param onPeerApiDenied runs when a client calls an API that only other nodes may call */
   constructor(log: Log, onPeerApiDenied?: (connection: Connection, api: AnyApi) => void) {
     this.#onPeerApiDenied = onPeerApiDenied
     this.#log = log

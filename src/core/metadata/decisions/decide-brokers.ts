@@ -185,7 +185,7 @@ export function decideFenceBroker(
   const cause = causeOf(context, evidence, detail)
   const records = [fencingRecord(broker, { fenced: true, cause })]
   const leaderCause = causeOf(context, 'leader-fenced', detail)
-  // The image does not show the fencing yet, so the elections are told that this broker can neither serve nor lead.
+  // The image does not show the fencing yet, so the elections must assume that this broker can neither serve nor lead.
   const brokers = brokerEligibilityWithOverride(image, { brokerId, serves: false, mayLead: false })
   for (const target of partitionsOf(image)) {
     if (!target.partition.isr.includes(brokerId)) continue

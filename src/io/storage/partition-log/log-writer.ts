@@ -55,7 +55,7 @@ export interface Append {
  */
 export type AppendMode = 'ack-on-write' | 'ack-on-flush' | 'replicate-first'
 
-/** Is told of every change at the end of a log, including queued appends. Called synchronously; must not throw. */
+/** Is notified of every change at the end of a log, including queued appends. Called synchronously; must not throw. */
 export interface AppendListener {
   /** The append's bytes stay valid until `onReadable` reports an offset at or after their end. */
   onAppend(append: Append): void
