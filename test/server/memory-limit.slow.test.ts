@@ -290,17 +290,17 @@ describe('the memory of fetches', () => {
         },
       ],
     })
-    const { waitingFetches } = node.server.broker!.fetch
+    const { waitingFetchBudget } = node.server.broker!.fetch
     const wait = async (partitions: number): Promise<{ readonly response: Promise<unknown> }> => {
-      const { usedBytes } = waitingFetches.memory
+      const { usedBytes } = waitingFetchBudget.memory
       const response = (await node.kafka()).call(fetchApi, 12, request(partitions))
-      await vi.waitUntil(() => waitingFetches.memory.usedBytes > usedBytes, PATIENCE)
+      await vi.waitUntil(() => waitingFetchBudget.memory.usedBytes > usedBytes, PATIENCE)
       return { response }
     }
     const delay = vi.spyOn(KafkaConnection.prototype, 'delayNextRequest')
     onTestFinished(() => delay.mockRestore())
     const waiting = []
-    while (waitingFetches.memory.usedBytes < waitingFetches.memory.limitBytes)
+    while (waitingFetchBudget.memory.usedBytes < waitingFetchBudget.memory.limitBytes)
       waiting.push(await wait(PARTITIONS))
     const { responses } = await (await node.kafka()).call(fetchApi, 12, request(PARTITIONS))
     expect(responses[0]!.partitions.map(({ errorCode }) => errorCode)).toEqual(Array(PARTITIONS).fill(NONE))
@@ -314,14 +314,14 @@ describe('the memory of fetches', () => {
   it('one client with many consumers of one partition -> sessions and waiting fetches stay within their budgets', async () => {
     const node = await LimitedNode.start(2)
     await node.client.admin.createTopic({ name: 'orders', partitions: 1 })
-    const { sessions, waitingFetches } = node.server.broker!.fetch
-    const serve = vi.spyOn(waitingFetches, 'serve')
+    const { sessions, waitingFetchBudget } = node.server.broker!.fetch
+    const serve = vi.spyOn(waitingFetchBudget, 'serve')
     const options = { topic: 'orders', from: 'beginning', maxWaitMs: 300_000 } as const
     const batches = Array.from({ length: 60 }, () => node.client.consumer(options).batches().next())
     await vi.waitUntil(() => serve.mock.calls.length >= batches.length, PATIENCE)
     const sessionBytes = MEMORY_BYTES_PER_ITEM.session + MEMORY_BYTES_PER_ITEM.sessionPartition
     expect(sessions.count).toBe(Math.floor(budgetBytes('fetch_sessions', 2 * MIB) / sessionBytes))
-    const { usedBytes, limitBytes } = waitingFetches.memory
+    const { usedBytes, limitBytes } = waitingFetchBudget.memory
     expect(usedBytes).toBeLessThan(
       limitBytes + MEMORY_BYTES_PER_ITEM.waitingFetch + MEMORY_BYTES_PER_ITEM.waitingPartition,
     )
@@ -329,7 +329,7 @@ describe('the memory of fetches', () => {
     await node.client.producer().send({ topic: 'orders', value: 'apples' })
     for (const { value } of await Promise.all(batches)) expect(value).toMatchObject({ partition: 0 })
     await node.client.close()
-    await vi.waitUntil(() => sessions.memory.usedBytes + waitingFetches.memory.usedBytes === 0, PATIENCE)
+    await vi.waitUntil(() => sessions.memory.usedBytes + waitingFetchBudget.memory.usedBytes === 0, PATIENCE)
   })
 
   it('more consumers than sessions fit -> all of them read', async () => {

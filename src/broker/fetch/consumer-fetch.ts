@@ -76,7 +76,7 @@ export type ConsumerPosition = Request['partitions'][number] & {
 export class ConsumerFetch implements FetchStrategy<Request, ConsumerPosition> {
   readonly fetcher = 'consumer'
   readonly sessions: FetchSessions<ConsumerPosition>
-  readonly waitingFetches: WaitingFetches
+  readonly waitingFetchBudget: WaitingFetchBudget
   readonly filteredReads: FilteredReads
   readonly #context: HostingContext
   readonly #scans = new ScanQueue()
@@ -92,7 +92,7 @@ export class ConsumerFetch implements FetchStrategy<Request, ConsumerPosition> {
     )
     this.#context = context
     this.sessions = handler.sessions
-    this.waitingFetches = new WaitingFetches(environment, handler)
+    this.waitingFetchBudget = new WaitingFetchBudget(environment, handler)
     this.filteredReads = new FilteredReads(context)
   }
 
@@ -108,7 +108,7 @@ export class ConsumerFetch implements FetchStrategy<Request, ConsumerPosition> {
       permissions === UNRESTRICTED
         ? request
         : { ...request, partitions: request.partitions.map((entry) => ({ ...entry, permissions })) }
-    return this.waitingFetches.serve(guarded, connection, response)
+    return this.waitingFetchBudget.serve(guarded, connection, response)
   }
 
   /** Serves a fetch that names keys. Such a request has no session, so the API's policy authorizes it as a whole. */
@@ -121,7 +121,7 @@ export class ConsumerFetch implements FetchStrategy<Request, ConsumerPosition> {
     if (request.session !== null)
       throw new VltavaError('INVALID_REQUEST', 'A fetch with keys cannot use a fetch session.')
     const partitions = request.partitions.map((entry) => ({ ...entry, keyFilter }))
-    const result = await this.waitingFetches.serve({ ...request, partitions }, connection, response)
+    const result = await this.waitingFetchBudget.serve({ ...request, partitions }, connection, response)
     return { ...result, scannedBytes: keyFilter.scannedBytes }
   }
 
@@ -339,7 +339,7 @@ const MEMORY_EXHAUSTED_REASON =
  * The memory budget for consumer fetches that have no fetch session, and are parked, which means that they wait for records. Each holds a
  * few objects per partition, so their memory grows with consumers times partitions.
  */
-class WaitingFetches {
+class WaitingFetchBudget {
   readonly #handler: FetchHandler<Request, ConsumerPosition>
   readonly #limitBytes: number
   readonly #warningLog: RateLimitedLog

@@ -7,7 +7,7 @@
 //    (partition/partition-registry.ts), takes its replica (partition/partition.ts, leader-role.ts) and reads the log
 //    (partition/replica-read.ts). A session whose partitions are all caught up skips this step.
 // 3. If there is too little data, *park*: wait as in Kafka's purgatory (partition/delayed-requests.ts), and repeat step 2 after partitions
-//    change, until `maxWaitMs` is over.
+//    change, until `maxWaitMs` is over. A changed partition wakes the fetch itself, or else its session, which then wakes the fetch.
 // 4. Build the response from the results of the reads (fetch-data.ts).
 // 5. A distant fetcher can grant a *window*, a number of bytes that the broker may send before its next request. Repeat steps 2 to 4 for
 //    such further responses, called *pushes*.
@@ -124,6 +124,7 @@ export class FetchHandler<Request extends FetchRequest, Position extends ReadPos
     return session.enqueue(() => {
       const nowMs = isQueued ? clock.monotonicMs() : arrivedAtMs
       session.beginRequest(request, nowMs)
+      // A follower's strategy also reports the listed offsets to their leaders here, which can commit records.
       this.strategy.addPartitions(request, session)
       const bounded = withoutPushedBytes(request, session.window.pushedBytes)
       session.window.pushedBytes = 0
@@ -230,9 +231,9 @@ class FetchOperation<Request extends FetchRequest, Position extends ReadPosition
       const partition = partitions.takePartition(taken.length)
       if (partition === null) break
       const reservedBytesLeft = reservation.maxBytes - cacheBytes - fileBytes
-      const maxBytes = Math.min(bytesLeft, reservedBytesLeft, partition.request.maxBytes)
+      const maxBytes = Math.min(bytesLeft, reservedBytesLeft, partition.position.maxBytes)
       const atLeastOneBatch = bytesLeft === request.maxBytes
-      const read = strategy.read(partition.request, { maxBytes, atLeastOneBatch })
+      const read = strategy.read(partition.position, { maxBytes, atLeastOneBatch })
       taken.push(partition)
       reads.push(read)
       // The size of a file read is not known until it completes, so assume that it returns `maxBytes`.
@@ -280,7 +281,7 @@ class FetchOperation<Request extends FetchRequest, Position extends ReadPosition
       const partition = read[i]!
       const result = results[i]!
       if (!partition.isActive) continue
-      const position = partition.request
+      const { position } = partition
       // Records, an error or a divergence always go into the response. Any other partition goes in only if it has news, such as a new high
       // watermark or arrival mark, or has had no response since a request last listed it.
       if (needsNewFetchOffset(result)) {
@@ -323,7 +324,7 @@ class FetchOperation<Request extends FetchRequest, Position extends ReadPosition
       const partition = read[i]!
       const result = results[i]!
       if (!partition.isActive) continue
-      const position = partition.request
+      const { position } = partition
       const { mustRespond, isHighWatermarkNew } = pendingUpdates(partition, result.bounds)
       const needsNewPosition = needsNewFetchOffset(result)
       const isNotified =
@@ -469,7 +470,7 @@ class FetchOperation<Request extends FetchRequest, Position extends ReadPosition
     if (hasUnreadRecords && payload.length > 0) partitions.memoryPriority.recordLaggingResponse()
     const responses = included.map((partition, i) => {
       session?.onPartitionResponse(partition, data[i]!)
-      return strategy.toResponse(partition.request, data[i]!)
+      return strategy.toResponse(partition.position, data[i]!)
     })
     const about = session === null ? [] : included.map(({ target }) => target)
     return { body: { sessionId: session?.id ?? null, about, partitions: responses }, payload, data }
@@ -487,7 +488,7 @@ class FetchOperation<Request extends FetchRequest, Position extends ReadPosition
   ): readonly PartitionData[] {
     return data.map((one, i) => {
       const partition = included[i]!
-      const next = one.batchesBytes > 0 ? this.#handler.strategy.positionAfter(partition.request, one) : null
+      const next = one.batchesBytes > 0 ? this.#handler.strategy.positionAfter(partition.position, one) : null
       if (!next) return one
       session.advance(partition, next)
       return { ...one, continuesAt: next.fetchOffset }

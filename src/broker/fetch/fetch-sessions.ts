@@ -284,7 +284,7 @@ export class BrokerFetchSession<Position> implements FetchPartitions<Position> {
     if (this.#reportsLogStartMoves) this.#state.markDirty(partition)
   }
 
-  delayHighWatermark({ request: position }: SessionPartition<Position>): boolean {
+  delayHighWatermark({ position }: SessionPartition<Position>): boolean {
     const delay = this.#highWatermarkDelay
     return delay !== null && this.#strategy.canDelayHighWatermark?.(position) === true && delay.tryDelay()
   }
@@ -295,7 +295,7 @@ export class BrokerFetchSession<Position> implements FetchPartitions<Position> {
 
   /** A dirty partition needs no read if the fetcher is caught up. A follower's partition also needs its high watermark to be delayed. */
   readonly #canWait = (partition: SessionPartition<Position>): boolean =>
-    this.#strategy.isCaughtUp(partition.request) &&
+    this.#strategy.isCaughtUp(partition.position) &&
     (this.#highWatermarkDelay === null || this.delayHighWatermark(partition))
 
   takeChangedNotInRequest(): readonly SessionPartition<Position>[] {
@@ -433,7 +433,7 @@ export class SessionlessPartitions<Position> implements FetchPartitions<Position
   }
 
   add(target: TopicPartition, position: Position, _role: unknown, waitLists: readonly ParkedFetches[]): void {
-    this.#partitions.push({ target, request: position, hasResponse: false, lastSent: null, isActive: true })
+    this.#partitions.push({ target, position, hasResponse: false, lastSent: null, isActive: true })
     this.waitLists.push(...waitLists)
   }
 

@@ -137,7 +137,7 @@ export class FollowerFetch implements FetchStrategy<Request, FollowerPosition> {
     }
     // An incremental fetch that omits a changed partition shows that the follower is alive, so it may rejoin the ISR (REP-39).
     const nowMs = request.receivedAtMs
-    for (const { request: position } of partitions.takeChangedNotInRequest()) {
+    for (const { position } of partitions.takeChangedNotInRequest()) {
       const { role, replicaId, brokerEpoch } = position
       const { flushedOffset } = position.request
       role?.followerFlushed({ replicaId, brokerEpoch, leaderEpoch: role.leaderEpoch, flushedOffset, nowMs })

@@ -1,5 +1,5 @@
 // Keeps a follower's log a copy of its leader's, for one leader epoch. ReplicaFetcher asks what to fetch (`buildFetchState`), and gives the
-// role each response (`LogOperations`). The role lets its pure core (PartitionFollower) decide what the response means. Usually it then
+// role each response (`LogOperations`). The role lets its state machine (PartitionFollower) decide what the response means. Usually it then
 // appends the batches, and the next fetch reports the new log end to the leader. After a failure it backs off. Every change that removes
 // records is left to FollowerLogChanges.
 
@@ -167,7 +167,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
   }
 
   /** Called when the log is written up to `endOffset`. Tells the state machine if that completes the append in flight. */
-  written(endOffset: Offset): void {
+  logEndMoved(endOffset: Offset): void {
     if (this.#pendingAppendEndOffset === null || endOffset < this.#pendingAppendEndOffset) return
     this.#pendingAppendEndOffset = null
     this.#failureCount = 0

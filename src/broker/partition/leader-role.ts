@@ -1,5 +1,5 @@
-// The leader of a partition, for one leader epoch. It validates and appends produced batches. It reports each event, such as a write,
-// an fsync or a follower's fetch, to its pure core (PartitionLeader). `apply` then carries out the result: it completes the produce
+// The leader of a partition, for one leader epoch. It validates and appends produced batches. It reports each event, such as an append,
+// an fsync or a follower's fetch, to its state machine (PartitionLeader). `apply` then carries out the result: it completes the produce
 // requests that are now committed, wakes waiting fetches, and sends ISR changes to the controller.
 
 import type { Clock } from '../../base/clock.ts'
@@ -9,7 +9,7 @@ import { discardableBelowEpoch } from '../../core/metadata/accepted-loss.ts'
 import type { IsrProposal, IsrResponse } from '../../core/replication/isr.ts'
 import type { DivergingEpoch, FetchPosition, ReadError } from '../../core/replication/log-position.ts'
 import {
-  type FollowerFetch,
+  type FollowerFetchEvent,
   type FollowerFetchResult,
   type FollowerFlush,
   type LeaderUpdate,
@@ -162,7 +162,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   }
 
   /**
-   * Validates and appends record batches: all of them, or none if it throws.
+   * Validates and appends record batches: all of them, or none if it throws. A produce request calls the two halves itself.
    * @throws VltavaError the errors of `validate` and `appendValidated`. All are definite, which means that nothing was appended.
    */
   append(
@@ -251,8 +251,8 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     return true
   }
 
-  /** Called when the log has written the records below the offset. `flushed` is called when it has fsynced them. */
-  written(endOffset: Offset): void {
+  /** Called when the records below the offset can be read, which may be before their write has ended. `flushed` follows their fsync. */
+  logEndMoved(endOffset: Offset): void {
     this.apply(this.stateMachine.onLogAppended(endOffset, this.#nowMs()))
   }
 
@@ -262,7 +262,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   }
 
   /** Reports a follower's fetch to the core, together with where this log starts and where its part in the object store ends. */
-  followerFetched(fetch: FollowerFetch): FollowerFetchResult {
+  followerFetched(fetch: FollowerFetchEvent): FollowerFetchResult {
     const { remoteRange, firstReadableOffset } = this.log
     const objectsEndOffset =
       remoteRange === null ? null : Math.max(remoteRange.endOffset, firstReadableOffset)

@@ -165,7 +165,7 @@ export class LocalLogs {
         remoteRange: rangeInPlace(image.remoteLog),
         settings: this.settingsOf(topic).logSettings,
         observer: {
-          onWritten: (endOffset) => partition?.written(endOffset),
+          onLogEndAdvanced: (endOffset) => partition?.logEndMoved(endOffset),
           onFlushed: (flushedOffset) => partition?.flushed(flushedOffset),
           onLogStartAdvanced: (startOffset) => partition?.logStartMoved(startOffset),
           onCorruptionChanged: () => {

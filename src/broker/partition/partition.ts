@@ -61,7 +61,7 @@ export class Partition implements TopicPartition, RoleHost {
   readonly key: PartitionKey
   readonly log: PartitionLog
   readonly #context: PartitionContext
-  /** Consumer fetches that wait for the high watermark to advance. */
+  /** The fetches of consumers and followers that wait for the high watermark to advance. */
   readonly highWatermarkWaiters = new ParkedFetches(() => this.#context.lagCheck.tickUntilIdle(this))
   /** Follower fetches that wait for new records. */
   readonly logEndWaiters = new ParkedFetches()
@@ -229,9 +229,9 @@ export class Partition implements TopicPartition, RoleHost {
     return `Broker ${nodeId} reaches no active controller, and ${others.join(' or ')} may lead the partition by now. If this lasts, check "vltava cluster health".`
   }
 
-  /** The log calls this after each write, and `flushed` after each fsync. */
-  written(endOffset: Offset): void {
-    this.#role?.written(endOffset)
+  /** The log calls this when new records can be read, and `flushed` after each fsync. */
+  logEndMoved(endOffset: Offset): void {
+    this.#role?.logEndMoved(endOffset)
     this.logEndWaiters.wakeAll()
     this.#notifyMissingFollowers()
   }

@@ -7,12 +7,13 @@
 //    Usually none of them waits, and the whole request is appended synchronously.
 // 2. partition/leader-role.ts validates the batch, and appends it to the log. An `AppendedPartition` then waits for the commit
 //    (partition/delayed-requests.ts).
-// 3. The log reports its write to partition/partition.ts, which wakes the followers' fetches. fetch/fetch-handler.ts and
-//    fetch/follower-fetch.ts send them the batch.
-// 4. On each follower, following/replica-fetcher.ts gives the response to partition/follower-role.ts, which appends it. The fetcher then
-//    reports the fsync.
-// 5. fetch/follower-fetch.ts passes that report to partition/leader-role.ts. Its core moves the high watermark, and its `apply` settles the
-//    `AppendedPartition`. The response is sent when every partition has a result.
+// 3. The log tells partition/partition.ts that the batch can be read, for a small batch while its write is still in flight. That wakes the
+//    followers' fetches, and fetch/fetch-handler.ts and fetch/follower-fetch.ts send them the batch.
+// 4. On each follower, following/replica-fetcher.ts gives the response to partition/follower-role.ts, which appends it. The next fetch
+//    reports the fsync. If the fsync ends after that fetch has left, a notification reports it.
+// 5. fetch/follower-fetch.ts passes that report to partition/leader-role.ts, which also learns of the leader's own fsync. Once all in-sync
+//    replicas have fsynced the batch, its state machine moves the high watermark, and its `apply` settles the `AppendedPartition`. The
+//    response is sent when every partition has a result.
 import { deferred } from '../../base/async/promises.ts'
 import { concatBytes, equalNullableBytes } from '../../base/bytes.ts'
 import type { Timer } from '../../base/clock.ts'

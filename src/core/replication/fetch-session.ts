@@ -1,4 +1,4 @@
-// The broker's state of one incremental fetch session. `FetchSession` has each partition's last request, the offsets last sent to the
+// The broker's state of one incremental fetch session. `FetchSession` has each partition's fetch position, the offsets last sent to the
 // fetcher, and a queue of dirty partitions. A fetch visits only dirty partitions, so idle ones cost nothing. `PushPacing` times the
 // responses that the broker sends ahead of the session's requests.
 import { assert } from '../../base/assert.ts'
@@ -15,7 +15,8 @@ export interface SentOffsets {
 
 export interface SessionPartition<S> {
   readonly target: TopicPartition
-  readonly request: S
+  /** Where and how much to read, as the last request has listed it. */
+  readonly position: S
   /** Whether a response has included the partition since a request last listed it. Until then the next response must, even without news. */
   readonly hasResponse: boolean
   /** The offsets last sent to the fetcher; null until a response was sent under the current partition leader. */
@@ -28,15 +29,15 @@ class SessionPartitionEntry<S> implements SessionPartition<S> {
   readonly target: TopicPartition
   readonly dirtyNode = new QueueNode<SessionPartitionEntry<S>>(this)
   readonly changedNode = new QueueNode<SessionPartitionEntry<S>>(this)
-  request: S
+  position: S
   source: unknown
   hasResponse = false
   lastSent: SentOffsets | null = null
   isActive = true
 
-  constructor({ topicId, partition }: TopicPartition, request: S, source: unknown) {
+  constructor({ topicId, partition }: TopicPartition, position: S, source: unknown) {
     this.target = { topicId, partition }
-    this.request = request
+    this.position = position
     this.source = source
   }
 }
@@ -74,19 +75,19 @@ export class FetchSession<S> {
   }
 
   /**
-   * Adds a partition to the session, or updates its request. `source` is the leader or follower role that serves the partition;
+   * Adds a partition to the session, or updates its position. `source` is the leader or follower role that serves the partition;
    * if it changes, the high watermark and log start offset are resent.
    */
-  upsert(target: TopicPartition, request: S, source: unknown): SessionPartition<S> {
+  upsert(target: TopicPartition, position: S, source: unknown): SessionPartition<S> {
     let entry = this.#partitions.get(target.topicId, target.partition)
     if (entry === undefined) {
-      entry = new SessionPartitionEntry(target, request, source)
+      entry = new SessionPartitionEntry(target, position, source)
       this.#partitions.set(entry.target, entry)
       assert(this.#partitions.size <= this.#partitionsMax, 'a fetch session must keep to its limit')
     } else {
       if (entry.source !== source) entry.lastSent = null
       this.#dequeue(entry)
-      entry.request = request
+      entry.position = position
       entry.source = source
       entry.hasResponse = false
       entry.isActive = true
@@ -158,9 +159,9 @@ export class FetchSession<S> {
   }
 
   /** Moves a partition past the records of a response, without a request. */
-  advance(partition: SessionPartition<S>, request: S): void {
+  advance(partition: SessionPartition<S>, position: S): void {
     const entry = partition as SessionPartitionEntry<S>
-    entry.request = request
+    entry.position = position
   }
 
   #dequeue(entry: SessionPartitionEntry<S>): void {

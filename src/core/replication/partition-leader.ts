@@ -66,7 +66,7 @@ export interface LeaderUpdate {
   readonly isrProposal: IsrProposal | null
 }
 
-export interface FollowerFetch extends FetchRequest {
+export interface FollowerFetchEvent extends FetchRequest {
   /** Taken from the authenticated connection, never from the request body. */
   readonly replicaId: NodeId
   readonly brokerEpoch: BrokerEpoch
@@ -260,7 +260,7 @@ export class PartitionLeader {
    * failed or diverging fetch does not advance the follower's progress. A newer broker epoch resets that progress.
    * @param unneeded the records at the start of the log that no follower needs
    */
-  followerFetched(fetch: FollowerFetch, unneeded: UnneededRecords = NONE_UNNEEDED): FollowerFetchResult {
+  followerFetched(fetch: FollowerFetchEvent, unneeded: UnneededRecords = NONE_UNNEEDED): FollowerFetchResult {
     const epochError = checkLeaderEpoch(fetch.currentLeaderEpoch, this.leaderEpoch)
     if (epochError !== null) return { kind: 'error', code: epochError }
     const follower = this.#followerOf(fetch.replicaId) ?? this.#addIfStandby(fetch.replicaId)
@@ -461,7 +461,7 @@ export class PartitionLeader {
    * the object store, is not refused here.
    */
   #skipsReusedOffsets(
-    { replicaId, fetchOffset, lastFetchedEpoch }: FollowerFetch,
+    { replicaId, fetchOffset, lastFetchedEpoch }: FollowerFetchEvent,
     objectsEndOffset: Offset,
   ): boolean {
     if (lastFetchedEpoch >= 0 || fetchOffset <= Math.max(this.#logStartOffset, objectsEndOffset)) return false
@@ -478,7 +478,11 @@ export class PartitionLeader {
    * fetch shows an empty log, even if the leader's start catches up. Meanwhile the follower counts as damaged, so that it cannot join the
    * ISR.
    */
-  #refusesLateStart(follower: FollowerProgress, fetch: FollowerFetch, unneeded: UnneededRecords): boolean {
+  #refusesLateStart(
+    follower: FollowerProgress,
+    fetch: FollowerFetchEvent,
+    unneeded: UnneededRecords,
+  ): boolean {
     const { logStartOffset = 0, fetchOffset } = fetch
     // A log is empty if it ends where it starts.
     if (fetchOffset <= logStartOffset) follower.isToldToCopyAgain = false

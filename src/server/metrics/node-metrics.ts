@@ -167,7 +167,7 @@ export const MEMORY_READERS: Readonly<Partial<Record<MemoryBudgetName, MemoryRea
         },
   connections: ({ capacity }) => capacity?.slots.memory,
   fetch_sessions: ({ broker }) => broker?.fetch.sessions.memory,
-  waiting_fetches: ({ broker }) => broker?.fetch.waitingFetches.memory,
+  waiting_fetches: ({ broker }) => broker?.fetch.waitingFetchBudget.memory,
   key_filters: ({ broker }) => broker?.fetch.filteredReads.watchedKeys.memory,
   traffic_history: ({ traffic }) => traffic?.memory,
 }

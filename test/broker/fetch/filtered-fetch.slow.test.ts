@@ -30,7 +30,7 @@ async function leading(memoryMaxBytes = Number.POSITIVE_INFINITY) {
       await partition.log.appendAsLeader(batch, 3).written
       await partition.log.flush()
       const { logEndOffset } = partition.log
-      partition.written(logEndOffset)
+      partition.logEndMoved(logEndOffset)
       partition.flushed(logEndOffset)
       hosted.followerReaches(logEndOffset, 3)
       return batch.length

@@ -119,7 +119,7 @@ describe.each([
     expect(notes).toEqual([{ partitions: [{ ...TARGET, leaderEpoch: 3, highWatermark: 5 }] }])
     const { written, endOffset } = partition.requireLeader().append(batchOf({ text: 'news' }), 1)
     await written
-    partition.written(endOffset)
+    partition.logEndMoved(endOffset)
     const { body } = await answer
     expect(body.partitions).toMatchObject([{ error: null, highWatermark: 5 }])
     expect(body.partitions[0]!.batchesBytes).toBeGreaterThan(0)
@@ -172,7 +172,7 @@ describe.each(['fetch', 'flush notification'])(
       const { partition, parked, notes, clock } = await committed(1)
       const { written, endOffset } = partition.requireLeader().append(batchOf({ text: 'next' }), 1)
       await written
-      partition.written(endOffset)
+      partition.logEndMoved(endOffset)
       expect((await parked).body.partitions).toMatchObject([{ highWatermark: 5 }])
       clock.advance(HIGH_WATERMARK_DELAY_MAX_MS)
       await nextTurn()
@@ -186,7 +186,7 @@ describe.each(['fetch', 'flush notification'])(
         clock.advance(30)
         const { written, endOffset } = partition.requireLeader().append(batchOf({ text: 'next' }), 1)
         await written
-        partition.written(endOffset)
+        partition.logEndMoved(endOffset)
         partition.flushed(endOffset)
         await nextTurn()
         expect(fetch(endOffset, { id: 1, epoch }, endOffset, true)).toBeInstanceOf(Promise)
@@ -326,7 +326,7 @@ describe('a follower at a distance of 100 ms grants a window', () => {
     const { flow, connection, clock, partition } = hosted
     const append = async () => {
       await partition.requireLeader().append(batchOf({ text: 'x'.repeat(100) }), 1).written
-      partition.written(partition.log.logEndOffset)
+      partition.logEndMoved(partition.log.logEndOffset)
       clock.advance(5)
       await nextTurn()
     }

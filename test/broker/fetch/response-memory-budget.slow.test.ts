@@ -88,7 +88,7 @@ async function leading(source: string, { batches = 40, batchBytes = 100 * KIB } 
     for (let i = 0; i < count; i++) await partition.log.appendAsLeader(batch.slice(), 3).written
     await partition.log.flush()
     const { logEndOffset } = partition.log
-    partition.written(logEndOffset)
+    partition.logEndMoved(logEndOffset)
     partition.flushed(logEndOffset)
     const follower = { replicaId: 2, brokerEpoch: 12, currentLeaderEpoch: 3, lastFetchedEpoch: 3 }
     partition

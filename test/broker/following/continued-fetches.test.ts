@@ -39,7 +39,7 @@ async function following(waitingMaxBytes = 10_000) {
   const finishWrites = async () => {
     while (operations.started.length > 0) {
       await operations.started[0]!.done
-      partition.written(log.logEndOffset)
+      partition.logEndMoved(log.logEndOffset)
       // Any backoff is over.
       clock.advance(5_000)
       operations = new LogOperations()

@@ -46,7 +46,7 @@ describe('a follower that is refused', () => {
     // The log is in epoch 2.
     for (const backoffMs of [5, 10, 20]) expect(await taken(1)).toBe(backoffMs)
     expect(await taken(2)).toBe(0)
-    partition.written(6)
+    partition.logEndMoved(6)
     expect(await taken(1, 6)).toBe(5)
   })
 })

@@ -83,7 +83,7 @@ describe('the partitions of a response share a write', () => {
     const { partitions, write, fetches, notifications, respond, flush } = await following()
     await respond(BATCH)
     for (const partition of partitions) {
-      partition.written(6)
+      partition.logEndMoved(6)
       flush(partition)
     }
     write.resolve()
@@ -97,7 +97,7 @@ describe('the partitions of a response share a write', () => {
   it('the fsync comes later -> the fetch does not wait for it, and one notification reports those still followed', async () => {
     const { fetcher, partitions, write, fetches, notifications, respond, flush } = await following()
     await respond(BATCH)
-    for (const partition of partitions) partition.written(6)
+    for (const partition of partitions) partition.logEndMoved(6)
     write.resolve()
     await nextTurn()
     expect(fetches.slice(1)).toMatchObject([

@@ -83,7 +83,7 @@ async function following(
       const records = { kind: 'records', batches: [], highWatermark: 2, logStartOffset: 0 } as const
       const step = role.handleResponse(role.nextFetch()!, { ...records, ...response })
       await nextTurn()
-      partition.written(partition.log.logEndOffset)
+      partition.logEndMoved(partition.log.logEndOffset)
       await step
       await nextTurn()
     },

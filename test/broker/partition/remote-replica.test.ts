@@ -190,7 +190,7 @@ describe('local deletion without space for the producer state', () => {
         await log.flush()
         await nextTurn()
       }
-      partition.written(8)
+      partition.logEndMoved(8)
       partition.flushed(8)
       followerReaches(8, 3)
       await update({ remoteLog: remoteLogOf({ endOffset: 8, lastEpoch: 3 }) })

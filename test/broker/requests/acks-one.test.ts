@@ -22,7 +22,7 @@ async function produceTwo(isr: readonly NodeId[], limits: Partial<TopicLimits>) 
   const hosted = await hostedPartition(1, { isr, disk: gated.disk, observer })
   const { partition } = hosted
   Object.assign(observer, {
-    onWritten: partition.written.bind(partition),
+    onLogEndAdvanced: partition.logEndMoved.bind(partition),
     onFlushed: partition.flushed.bind(partition),
   })
   await hosted.update({}, limits)

@@ -66,7 +66,7 @@ describe('ListOffsetsHandler', () => {
     leader.followerReaches(5)
     const appended = partition.requireLeader().append(batchOf({ text: '5', timestampMs: 1_050 }), -1)
     await appended.written
-    partition.written(appended.endOffset)
+    partition.logEndMoved(appended.endOffset)
     expect(partition.requireLeader().stateMachine.logEndOffset).toBe(6)
     expect(await find(latest)).toBe(5)
     expect(await find(timeOf(5))).toBe(null)
@@ -83,7 +83,7 @@ describe('a lookup by time while offset 5 is committed', () => {
     const { log } = role
     vi.spyOn(log, 'offsetForTimestamp').mockImplementationOnce(async (search) => {
       await role.append(batchOf({ text: '5', timestampMs: 1_050 }), -1).written
-      leader.partition.written(6)
+      leader.partition.logEndMoved(6)
       await log.flush()
       leader.partition.flushed(6)
       leader.followerReaches(6, 3)

@@ -123,7 +123,7 @@ describe('a request with several partitions', () => {
       timeoutMs: 100,
     })
     await partition.log.flush()
-    partition.written(7)
+    partition.logEndMoved(7)
     partition.flushed(7)
     const follower = { replicaId: 2, brokerEpoch: 12, currentLeaderEpoch: 3, lastFetchedEpoch: 3, nowMs: 0 }
     partition.leader!.followerFetched({ ...follower, fetchOffset: 6, flushedOffset: 6 })
@@ -153,7 +153,7 @@ describe('a request with several partitions', () => {
         timeoutMs: 100,
       })
       // The records may be readable before their write returns.
-      partition.written(6)
+      partition.logEndMoved(6)
       await nextTurn()
       write.reject(new VltavaError('DISK_FULL'))
       expect(outcomes(await response)).toEqual(['DISK_FULL', 'DISK_FULL'])

@@ -85,7 +85,7 @@ export const WINDOW_MUTANTS: readonly Mutant[] = [
     edit: {
       file: 'src/broker/fetch/fetch-handler.ts',
       text: 'session.advance(partition, next)',
-      replacement: 'session.advance(partition, partition.request)',
+      replacement: 'session.advance(partition, partition.position)',
     },
     killer: {
       kind: 'tests',

@@ -109,9 +109,13 @@ export const LOG_SETTINGS_DEFAULT: LogSettings = {
   deleteRetentionMs: DAY_MS,
 }
 
-/** Called synchronously, after the log's own state reflects the change. The callbacks must not throw. */
+/**
+ * A broker passes these events to the log's Partition (broker/partition/partition.ts). They are called synchronously, after the log's own
+ * state reflects the change, and must not throw.
+ */
 export interface LogObserver {
-  onWritten?(endOffset: Offset): void
+  /** The records below the offset can be read. An append in the mode `replicate-first` can be read before its write has ended. */
+  onLogEndAdvanced?(endOffset: Offset): void
   onFlushed?(flushedOffset: Offset): void
   /** The log start offset has advanced durably. */
   onLogStartAdvanced?(startOffset: Offset): void

@@ -296,7 +296,7 @@ export class LogWriter implements JournaledLog {
     if (endOffset <= this.#endOffset) return
     this.#endOffset = endOffset
     this.listener?.onReadable(endOffset)
-    this.#context.observer.onWritten?.(endOffset)
+    this.#context.observer.onLogEndAdvanced?.(endOffset)
   }
 
   /** Requests an fsync if `flush.messages` or `flush.ms` asks for one. */

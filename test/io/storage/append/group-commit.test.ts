@@ -27,7 +27,7 @@ async function gatedLog(options: Parameters<typeof openTestLog>[1] = {}) {
   const written: number[] = []
   const flushed: number[] = []
   const observer = {
-    onWritten: (offset: number) => void written.push(offset),
+    onLogEndAdvanced: (offset: number) => void written.push(offset),
     onFlushed: (offset: number) => void flushed.push(offset),
   }
   const opened = await openTestLog(gated.disk, { observer, ...options })
