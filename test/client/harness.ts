@@ -1,3 +1,5 @@
+// A client of the fake cluster, whose answers a test scripts.
+
 import { expect } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts'
 import { Client } from '../../src/client/client.ts'

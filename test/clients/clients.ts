@@ -11,7 +11,7 @@ const CONFLUENT = '@confluentinc/kafka-javascript'
 const KAFKA_VERSION = pinnedIn('pom.xml', 'kafka-tools</artifactId>\\s*<version>')
 
 function library(version: string, command: CommandLine, own?: OwnCalls): Installed {
-  return { version, start: (stage) => lineDriver(stage, command, own) }
+  return { version, start: (testbed) => lineDriver(testbed, command, own) }
 }
 
 async function nodeLibrary(name: string, driver: string): Promise<Installed> {
@@ -95,7 +95,7 @@ export const CLIENTS: Readonly<Record<string, KafkaClient>> = {
     note: 'the columns use the console producer and consumer, kafka-topics, kafka-consumer-groups, kafka-acls and kafka-configs',
     async install() {
       const java = await javaCommand()
-      return { version: KAFKA_VERSION, start: (stage) => javaTools(stage, java) }
+      return { version: KAFKA_VERSION, start: (testbed) => javaTools(testbed, java) }
     },
   },
   java: {
@@ -104,8 +104,8 @@ export const CLIENTS: Readonly<Record<string, KafkaClient>> = {
     catchesUpFirst: 'consumer',
     protocols: ['classic', 'consumer'],
     install: async () =>
-      library(KAFKA_VERSION, [...(await javaCommand()), driverFile('java-client.java')], (ask, stage) => ({
-        login: (login) => ask('settings', loginFile(stage, login)),
+      library(KAFKA_VERSION, [...(await javaCommand()), driverFile('java-client.java')], (ask, testbed) => ({
+        login: (login) => ask('settings', loginFile(testbed, login)),
       })),
   },
   'franz-go': {

@@ -1,6 +1,6 @@
 import type { CompressionType } from '../../src/formats/record/batch-format.ts'
 import type { StoredRecord, TestRecord, Trait } from './records.ts'
-import type { Stage } from './stage.ts'
+import type { Testbed } from './testbed.ts'
 
 /** Kafka's `group.protocol`; `consumer` is KIP-848. */
 export type GroupProtocol = 'classic' | 'consumer'
@@ -39,7 +39,7 @@ export interface SaslLogin {
   readonly secret: string
 }
 
-/** Works on the topic of its stage. The native client stands in for an absent call. */
+/** Works on the topic of its testbed. The native client stands in for an absent call. */
 export interface Driver {
   /** All later calls use TLS and this login. */
   login(login: SaslLogin): Promise<unknown> | undefined
@@ -75,7 +75,7 @@ export interface Driver {
 
 export interface Installed {
   readonly version: string
-  start(stage: Stage): Driver
+  start(testbed: Testbed): Driver
 }
 
 export interface KafkaClient {

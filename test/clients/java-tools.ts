@@ -7,7 +7,7 @@ import type { Driver, SaslLogin } from './driver.ts'
 import type { Program } from './programs.ts'
 import { parseHeaders, type StoredRecord, type TestRecord } from './records.ts'
 import { shareToolSteps } from './share-tools.ts'
-import { PARTITIONS, type Stage, TOPIC } from './stage.ts'
+import { PARTITIONS, type Testbed, TOPIC } from './testbed.ts'
 import { startProducer } from './transaction-scenario.ts'
 
 const GROUPS = 'consumer.group.ConsumerGroupCommand'
@@ -36,7 +36,7 @@ function recordOf([, timestampMs, partition, offset, headers, key, value]: RegEx
 }
 
 /** A file of settings for Java's clients. */
-export function loginFile(stage: Stage, { mechanism, user, secret }: SaslLogin): string {
+export function loginFile(testbed: Testbed, { mechanism, user, secret }: SaslLogin): string {
   const classes = 'org.apache.kafka.common.security'
   const module = mechanism === 'PLAIN' ? 'plain.PlainLoginModule' : 'scram.ScramLoginModule'
   const sasl =
@@ -44,30 +44,30 @@ export function loginFile(stage: Stage, { mechanism, user, secret }: SaslLogin):
       ? [
           `sasl.jaas.config=${classes}.oauthbearer.OAuthBearerLoginModule required;`,
           `sasl.login.callback.handler.class=${classes}.oauthbearer.OAuthBearerLoginCallbackHandler`,
-          `sasl.oauthbearer.token.endpoint.url=file://${stage.file('token', secret)}`,
+          `sasl.oauthbearer.token.endpoint.url=file://${testbed.file('token', secret)}`,
         ]
       : [`sasl.jaas.config=${classes}.${module} required username="${user}" password="${secret}";`]
   const tls = [
     'security.protocol=SASL_SSL',
     'ssl.truststore.type=PEM',
-    `ssl.truststore.location=${stage.caFile}`,
+    `ssl.truststore.location=${testbed.caFile}`,
   ]
-  return stage.file('client.properties', [...tls, `sasl.mechanism=${mechanism}`, ...sasl].join('\n'))
+  return testbed.file('client.properties', [...tls, `sasl.mechanism=${mechanism}`, ...sasl].join('\n'))
 }
 
-export function javaTools(stage: Stage, java: CommandLine): Driver {
-  const { programs } = stage
+export function javaTools(testbed: Testbed, java: CommandLine): Driver {
+  const { programs } = testbed
   let security: readonly string[] = []
   const command = (words: string): CommandLine => [
     ...java,
-    ...`org.apache.kafka.tools.${words} --bootstrap-server ${stage.brokers}`.split(' '),
+    ...`org.apache.kafka.tools.${words} --bootstrap-server ${testbed.brokers}`.split(' '),
     ...security,
   ]
   const tool: Tool = (words, ...more) => programs.run([...command(words), ...more])
   const members: Program[] = []
   return {
     login(login) {
-      security = ['--command-config', loginFile(stage, login)]
+      security = ['--command-config', loginFile(testbed, login)]
     },
     ...accessCalls(tool),
     create: () =>
@@ -100,7 +100,7 @@ export function javaTools(stage: Stage, java: CommandLine): Driver {
     },
     async leave() {
       const owned = new RegExp(`${TOPIC} +\\d+ +(\\d+) +\\1 +0 .* /127.0.0.1 +console-consumer`, 'g')
-      await stage.until(
+      await testbed.until(
         'kafka-consumer-groups shows the owners, and no lag',
         async () => (await tool(`${GROUPS} --describe --all-groups`)).match(owned)?.length === PARTITIONS,
       )
@@ -112,22 +112,22 @@ export function javaTools(stage: Stage, java: CommandLine): Driver {
       await tool(`${GROUPS} --delete ${each('--group', groups)}`)
       await tool(`TopicCommand --delete --topic ${TOPIC}`)
     },
-    withTransactions: { 'kafka-transactions': () => administerTransaction(stage, java) },
-    withQueues: shareToolSteps(stage, command),
-    more: furtherTools(stage, tool),
+    withTransactions: { 'kafka-transactions': () => administerTransaction(testbed, java) },
+    withQueues: shareToolSteps(testbed, command),
+    more: furtherTools(testbed, tool),
   }
 }
 
-function furtherTools(stage: Stage, tool: Tool): NonNullable<Driver['more']> {
+function furtherTools(testbed: Testbed, tool: Tool): NonNullable<Driver['more']> {
   return {
-    'kafka-configs': () => configure(stage, tool),
-    'kafka-reassign-partitions': () => reassign(stage, tool),
+    'kafka-configs': () => configure(testbed, tool),
+    'kafka-reassign-partitions': () => reassign(testbed, tool),
     'kafka-producer-perf-test': async () => {
-      const words = `ProducerPerformance --topic ${TOPIC} --num-records ${stage.records} --record-size 100 --throughput -1`
-      assert.match(await tool(words), new RegExp(`^${stage.records} records sent.*99.9th`, 'm'))
+      const words = `ProducerPerformance --topic ${TOPIC} --num-records ${testbed.records} --record-size 100 --throughput -1`
+      assert.match(await tool(words), new RegExp(`^${testbed.records} records sent.*99.9th`, 'm'))
     },
     'kafka-consumer-perf-test': async () => {
-      const all = stage.log.flat().length + stage.records
+      const all = testbed.log.flat().length + testbed.records
       const printed = await tool(`ConsumerPerformance --topic ${TOPIC} --num-records ${all} --timeout 120000`)
       assert.match(printed, new RegExp(`, ${all}, `))
     },
@@ -158,46 +158,48 @@ function accessCalls(tool: Tool): Pick<Driver, 'grant' | 'revoke'> {
   }
 }
 
-async function administerTransaction(stage: Stage, java: CommandLine): Promise<void> {
+async function administerTransaction(testbed: Testbed, java: CommandLine): Promise<void> {
   const tool = (words: string): Promise<string> =>
-    stage.programs.run([
+    testbed.programs.run([
       ...java,
-      ...`org.apache.kafka.tools.TransactionsCommand --bootstrap-server ${stage.brokers} ${words}`.split(' '),
+      ...`org.apache.kafka.tools.TransactionsCommand --bootstrap-server ${testbed.brokers} ${words}`.split(
+        ' ',
+      ),
     ])
-  const socket = await KafkaSocket.open(stage.brokers)
-  const producer = await startProducer(stage, socket, 'stuck')
+  const socket = await KafkaSocket.open(testbed.brokers)
+  const producer = await startProducer(testbed, socket, 'stuck')
   await producer.write('lost')
   assert.match(await tool('list'), new RegExp(`stuck\\s+1\\s+${producer.identity.producerId}\\s+Ongoing`))
   assert.match(await tool('describe --transactional-id stuck'), new RegExp(`Ongoing.*${TOPIC}-0`))
   // The tool finds the producer with DescribeProducers. Its transaction is not hanging, so the marker is refused.
   await assert.rejects(tool(`abort --topic ${TOPIC} --partition 0 --start-offset 0`))
-  await stage.until('the broker has logged the reason', () =>
-    readFileSync(stage.cluster.node(1).logFile, 'utf8').includes('is not hanging'),
+  await testbed.until('the broker has logged the reason', () =>
+    readFileSync(testbed.cluster.node(1).logFile, 'utf8').includes('is not hanging'),
   )
   await tool('forceTerminateTransaction --transactionalId stuck')
   assert.equal(await producer.end('commit'), 90)
   socket.close()
 }
 
-async function configure(stage: Stage, tool: Tool): Promise<void> {
+async function configure(testbed: Testbed, tool: Tool): Promise<void> {
   await tool(`ConfigCommand --topic ${TOPIC} --alter --add-config retention.ms=987654321`)
-  await stage.until(
+  await testbed.until(
     'the native client sees the setting',
-    async () => (await stage.admin.describeTopic(TOPIC)).configs['retention.ms'] === '987654321',
+    async () => (await testbed.admin.describeTopic(TOPIC)).configs['retention.ms'] === '987654321',
   )
-  await stage.until('the tool shows the setting', async () =>
+  await testbed.until('the tool shows the setting', async () =>
     (await tool(`ConfigCommand --topic ${TOPIC} --describe`)).includes('retention.ms=987654321'),
   )
 }
 
 /** Takes a replica away and gives it back, which copies the partition. */
-async function reassign(stage: Stage, tool: Tool): Promise<void> {
+async function reassign(testbed: Testbed, tool: Tool): Promise<void> {
   const withPlan = (action: string, replicas: readonly number[]): Promise<string> => {
     const plan = JSON.stringify({ version: 1, partitions: [{ topic: TOPIC, partition: 0, replicas }] })
     return tool(
       `reassign.ReassignPartitionsCommand ${action}`,
       '--reassignment-json-file',
-      stage.file('plan.json', plan),
+      testbed.file('plan.json', plan),
     )
   }
   for (const replicas of [
@@ -205,15 +207,15 @@ async function reassign(stage: Stage, tool: Tool): Promise<void> {
     [3, 2, 1],
   ]) {
     await withPlan('--execute --additional', replicas)
-    await stage.until(`the replicas are ${replicas.join()}`, async () => {
-      const { replicas: now, isr } = (await stage.admin.describeTopic(TOPIC)).partitions[0]!
+    await testbed.until(`the replicas are ${replicas.join()}`, async () => {
+      const { replicas: now, isr } = (await testbed.admin.describeTopic(TOPIC)).partitions[0]!
       return now.join() === replicas.join() && isr.length === replicas.length
     })
   }
-  await stage.until('the tool sees the move completed', async () =>
+  await testbed.until('the tool sees the move completed', async () =>
     (await withPlan('--verify', [3, 2, 1])).includes('is completed'),
   )
-  await stage.until('kafka-topics shows the replicas', async () =>
+  await testbed.until('kafka-topics shows the replicas', async () =>
     /Partition: 0\s+Leader: \d\s+Replicas: 3,2,1/.test(
       await tool(`TopicCommand --describe --topic ${TOPIC}`),
     ),

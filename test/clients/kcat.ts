@@ -2,7 +2,7 @@ import type { CommandLine } from '../../benchmarks/peers/processes.ts'
 import type { Driver } from './driver.ts'
 import type { Program } from './programs.ts'
 import { parseHeaders, type StoredRecord, type TestRecord } from './records.ts'
-import { type Stage, TOPIC } from './stage.ts'
+import { type Testbed, TOPIC } from './testbed.ts'
 
 /** The lengths tell null from empty. */
 const FORMAT = '%p\t%o\t%T\t%K\t%k\t%S\t%s\t%h\n'
@@ -30,8 +30,8 @@ function linesByFlags(records: readonly TestRecord[]): ReadonlyMap<string, strin
   return runs
 }
 
-export function kcat(stage: Stage): Driver {
-  const { brokers, programs } = stage
+export function kcat(testbed: Testbed): Driver {
+  const { brokers, programs } = testbed
   const plain = ['kcat', '-b', brokers, '-m', '60'] as const
   let command: CommandLine = plain
   const members: Program[] = []
@@ -39,12 +39,12 @@ export function kcat(stage: Stage): Driver {
     login({ mechanism, user, secret }) {
       const settings = [
         'security.protocol=SASL_SSL',
-        `ssl.ca.location=${stage.caFile}`,
+        `ssl.ca.location=${testbed.caFile}`,
         `sasl.mechanism=${mechanism}`,
         `sasl.username=${user}`,
         `sasl.password=${secret}`,
       ]
-      command = [...plain, '-F', stage.file('kcat.conf', settings.join('\n'))]
+      command = [...plain, '-F', testbed.file('kcat.conf', settings.join('\n'))]
     },
     create: () => programs.run([...command, '-L', '-t', TOPIC]),
     produce(codec, records) {

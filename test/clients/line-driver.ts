@@ -9,7 +9,7 @@
 import type { CommandLine } from '../../benchmarks/peers/processes.ts'
 import type { Driver, Membership, ShareMembership } from './driver.ts'
 import { type Bytes, bufferOf, type StoredRecord, type TestRecord } from './records.ts'
-import { PARTITIONS, type Stage, TOPIC } from './stage.ts'
+import { PARTITIONS, type Testbed, TOPIC } from './testbed.ts'
 
 const hexOf = (bytes: Bytes): string => bufferOf(bytes)?.toString('hex') ?? '-'
 const fromHex = (hex: string): Bytes => (hex === '-' ? null : Buffer.from(hex, 'hex').toString('latin1'))
@@ -36,7 +36,10 @@ function recordOf(line: string): StoredRecord {
 }
 
 /** Calls that only one program has. */
-export type OwnCalls = (ask: (...words: readonly string[]) => Promise<void>, stage: Stage) => Partial<Driver>
+export type OwnCalls = (
+  ask: (...words: readonly string[]) => Promise<void>,
+  testbed: Testbed,
+) => Partial<Driver>
 
 function reportDelivery(members: readonly ShareMembership[], line: string): void {
   const [, member, deliveryCount, pollSize, atMs, value] = line.split(' ')
@@ -48,15 +51,15 @@ function reportDelivery(members: readonly ShareMembership[], line: string): void
   })
 }
 
-export function lineDriver(stage: Stage, command: CommandLine, own?: OwnCalls): Driver {
+export function lineDriver(testbed: Testbed, command: CommandLine, own?: OwnCalls): Driver {
   const members: Membership[] = []
   const shareMembers: ShareMembership[] = []
   const waiting: (() => void)[] = []
-  const program = stage.programs.start([...command, stage.brokers, TOPIC, String(PARTITIONS)], (line) => {
+  const program = testbed.programs.start([...command, testbed.brokers, TOPIC, String(PARTITIONS)], (line) => {
     if (line === 'done') waiting.shift()!()
     else if (/^\d+ \d+ \d+ /.test(line)) members[Number.parseInt(line, 10)]!.onRecord(recordOf(line))
     else if (line.startsWith('delivery ')) reportDelivery(shareMembers, line)
-    else stage.programs.note(line)
+    else testbed.programs.note(line)
   })
   const ask = (...words: readonly (string | number)[]): Promise<void> =>
     new Promise((resolve) => {
@@ -64,9 +67,10 @@ export function lineDriver(stage: Stage, command: CommandLine, own?: OwnCalls): 
       program.write(`${words.join(' ')}\n`)
     })
   return {
-    login: ({ mechanism, user, secret }) => ask('login', mechanism, user, secret, stage.caFile),
+    login: ({ mechanism, user, secret }) => ask('login', mechanism, user, secret, testbed.caFile),
     create: () => ask('create'),
-    produce: (codec, records) => ask('produce', codec, stage.file('records', records.map(lineOf).join('\n'))),
+    produce: (codec, records) =>
+      ask('produce', codec, testbed.file('records', records.map(lineOf).join('\n'))),
     join: (member) =>
       ask(
         'join',
@@ -81,6 +85,6 @@ export function lineDriver(stage: Stage, command: CommandLine, own?: OwnCalls): 
     leave: () => ask('leave'),
     reset: (group, offset) => ask('reset', group, offset),
     delete: (groups) => ask('delete', ...groups),
-    ...own?.(ask, stage),
+    ...own?.(ask, testbed),
   }
 }

@@ -5,7 +5,7 @@ import { aclKey } from '../../src/model/acls.ts'
 import type { SaslLogin } from './driver.ts'
 import { keyedRecords } from './records.ts'
 import { groupOf, type Run, startMembers } from './scenario.ts'
-import { PARTITIONS, TOPIC } from './stage.ts'
+import { PARTITIONS, TOPIC } from './testbed.ts'
 
 const MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const
 const ADMIN: SaslLogin = { mechanism: 'SCRAM-SHA-256', user: 'admin', secret: 'password-of-admin' }
@@ -21,7 +21,7 @@ export function lockedStepsOf(run: Run): Readonly<Record<string, () => Promise<v
   }
 }
 
-async function grant({ stage: { admin }, driver }: Run, group: string): Promise<void> {
+async function grant({ testbed: { admin }, driver }: Run, group: string): Promise<void> {
   const rules = parseAcls({
     allowPrincipal: [SHOP.user],
     producer: true,
@@ -43,8 +43,8 @@ async function grant({ stage: { admin }, driver }: Run, group: string): Promise<
   ])
 }
 
-async function tokenOf({ stage }: Run, group: string): Promise<string> {
-  const client = stage.clientOf({ user: SHOP.user, password: SHOP.secret })
+async function tokenOf({ testbed }: Run, group: string): Promise<string> {
+  const client = testbed.clientOf({ user: SHOP.user, password: SHOP.secret })
   const scopes = [
     { resource: 'topic', name: TOPIC, access: 'write' },
     { resource: 'topic', name: TOPIC, access: 'read' },
@@ -59,27 +59,27 @@ async function tokenOf({ stage }: Run, group: string): Promise<string> {
 
 /** Writes with each mechanism, and reads in a group with the last one. */
 async function logIn(run: Run): Promise<void> {
-  const { stage, client, driver } = run
+  const { testbed, client, driver } = run
   const { mechanisms = MECHANISMS } = client
   const protocol = client.protocols.at(-1)!
   const group = groupOf(protocol)
-  await stage.admin.createTopic({ name: TOPIC, partitions: PARTITIONS })
+  await testbed.admin.createTopic({ name: TOPIC, partitions: PARTITIONS })
   await grant(run, group)
   for (const mechanism of mechanisms) {
     const secret = mechanism === 'OAUTHBEARER' ? await tokenOf(run, group) : SHOP.secret
     await driver.login({ ...SHOP, mechanism, secret })
     await driver.produce('none', keyedRecords(mechanism, RECORDS))
   }
-  await stage.read()
-  assert.equal(stage.log.flat().length, mechanisms.length * RECORDS)
+  await testbed.read()
+  assert.equal(testbed.log.flat().length, mechanisms.length * RECORDS)
   await (await startMembers(run, { protocol, count: 1, from: 0 })).whenRead()
-  await stage.until('the member has committed', async () =>
-    (await stage.admin.groups.describe(group)).partitions.some(({ position }) => (position ?? 0) > 0),
+  await testbed.until('the member has committed', async () =>
+    (await testbed.admin.groups.describe(group)).partitions.some(({ position }) => (position ?? 0) > 0),
   )
   await driver.leave()
 }
 
-async function revoke({ stage: { admin }, client, driver }: Run): Promise<void> {
+async function revoke({ testbed: { admin }, client, driver }: Run): Promise<void> {
   await driver.login(ADMIN)
   await driver.revoke!(SHOP.user, groupOf(client.protocols.at(-1)!))
   const users = (await admin.users.list()).map(({ name }) => name)
@@ -87,10 +87,10 @@ async function revoke({ stage: { admin }, client, driver }: Run): Promise<void> 
 }
 
 async function refuse(
-  { stage, driver }: Run,
+  { testbed, driver }: Run,
   [ofPassword, ofRule]: readonly [RegExp, RegExp],
 ): Promise<void> {
-  await stage.admin.acls.remove({ principal: `User:${SHOP.user}`, operation: 'write' })
+  await testbed.admin.acls.remove({ principal: `User:${SHOP.user}`, operation: 'write' })
   for (const [secret, words] of [
     ['wrong', ofPassword],
     [SHOP.secret, ofRule],
@@ -98,8 +98,8 @@ async function refuse(
     await driver.login({ ...SHOP, secret })
     // After a fatal error kcat ends now with 0, now with 1. So its words and the log decide.
     await Promise.allSettled([driver.produce('none', keyedRecords('refused', 1))])
-    assert.match(stage.programs.said.join('\n'), words)
+    assert.match(testbed.programs.said.join('\n'), words)
   }
-  await stage.read()
-  assert.ok(!stage.log.flat().some(({ value }) => value?.startsWith('refused')))
+  await testbed.read()
+  assert.ok(!testbed.log.flat().some(({ value }) => value?.startsWith('refused')))
 }

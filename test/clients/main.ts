@@ -7,7 +7,7 @@ import { lockedStepsOf } from './locked-scenario.ts'
 import { queueStepsOf } from './queue-scenario.ts'
 import { type Outcome, publish, type Result, tableOf } from './report.ts'
 import { stepsOf } from './scenario.ts'
-import { Stage } from './stage.ts'
+import { Testbed } from './testbed.ts'
 import { tieredStepsOf } from './tiered-scenario.ts'
 import { transactionStepsOf } from './transaction-scenario.ts'
 
@@ -52,7 +52,7 @@ const names = Object.keys(CLIENTS).filter((name) => command.args.length === 0 ||
 async function play(name: string, installed: Installed, scenario: Scenario): Promise<Result['steps']> {
   const client = CLIENTS[name]!
   if (scenario === SCENARIOS.queues && !client.hasShareGroups) return new Map()
-  const stage = await Stage.create({
+  const testbed = await Testbed.create({
     records: options.records,
     stepMs: options.stepSeconds * 1_000,
     verbose: options.verbose === true,
@@ -60,24 +60,24 @@ async function play(name: string, installed: Installed, scenario: Scenario): Pro
     isLocked: scenario.isLocked,
     hasStore: scenario === SCENARIOS.tiered,
   })
-  await stage.startBrokers()
-  const works = Object.entries(scenario.stepsOf({ stage, client, driver: installed.start(stage) }))
+  await testbed.startBrokers()
+  const works = Object.entries(scenario.stepsOf({ testbed, client, driver: installed.start(testbed) }))
   const steps = new Map<string, Outcome>(works.map(([step]) => [step, 'not run']))
   for (const [step, work] of works) {
     const startMs = performance.now()
     try {
-      await stage.step(work)
+      await testbed.step(work)
       steps.set(step, 'yes')
       console.log(`ok      ${name}: ${step} (${((performance.now() - startMs) / 1_000).toFixed(1)} s)`)
     } catch (error) {
       steps.set(step, 'FAILS')
       console.log(
-        [`FAILED  ${name}: ${step}: ${(error as Error).message}`, ...stage.evidence()].join('\n    '),
+        [`FAILED  ${name}: ${step}: ${(error as Error).message}`, ...testbed.evidence()].join('\n    '),
       )
       break
     }
   }
-  await stage.end()
+  await testbed.end()
   return steps
 }
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { parseDeadLetter } from '../../src/model/queues/dead-letter-format.ts'
 import type { Delivery, Driver, ShareMode } from './driver.ts'
 import type { Run } from './scenario.ts'
-import { PARTITIONS, type Stage } from './stage.ts'
+import { PARTITIONS, type Testbed } from './testbed.ts'
 
 export const SHARE_STEP = 'share group'
 const MEMBERS = 3
@@ -31,7 +31,7 @@ export function queueStepsOf(run: Run): Readonly<Record<string, () => Promise<vo
 }
 
 export async function createQueue(
-  { admin }: Stage,
+  { admin }: Testbed,
   name: string,
   {
     partitions = 1,
@@ -42,7 +42,7 @@ export async function createQueue(
   await admin.groups.alterConfigs({ group: name, set: { 'share.auto.offset.reset': 'earliest', ...configs } })
 }
 
-export async function sendJobs({ client }: Stage, topic: string, values: readonly string[]): Promise<void> {
+export async function sendJobs({ client }: Testbed, topic: string, values: readonly string[]): Promise<void> {
   const { partitions } = await client.admin.describeTopic(topic)
   const producer = client.producer({ compression: 'gzip' })
   await Promise.all(
@@ -51,9 +51,9 @@ export async function sendJobs({ client }: Stage, topic: string, values: readonl
   await producer.close()
 }
 
-export function whenFinished(stage: Stage, name: string): Promise<void> {
-  return stage.until(`the queue ${name} has finished every record`, async () => {
-    const { topics, waiting, active, backoff, deadLettering } = await stage.admin.queues.describe(name)
+export function whenFinished(testbed: Testbed, name: string): Promise<void> {
+  return testbed.until(`the queue ${name} has finished every record`, async () => {
+    const { topics, waiting, active, backoff, deadLettering } = await testbed.admin.queues.describe(name)
     return topics.length > 0 && waiting === 0 && active + backoff + deadLettering === 0
   })
 }
@@ -71,20 +71,20 @@ async function startMembers(driver: Driver, name: string, mode: ShareMode, count
 
 /** Also waits for the lines of the driver, which may print after the broker has stored an acknowledgement. */
 async function whenDelivered(
-  stage: Stage,
+  testbed: Testbed,
   name: string,
   deliveries: readonly Delivery[],
   count: number,
 ): Promise<void> {
-  await stage.until(`${name} has had ${count} deliveries`, () => deliveries.length >= count)
-  await whenFinished(stage, name)
+  await testbed.until(`${name} has had ${count} deliveries`, () => deliveries.length >= count)
+  await whenFinished(testbed, name)
   assert.equal(deliveries.length, count)
 }
 
 /** The driver acknowledges each record as its value says. */
-async function settle({ stage, driver }: Run): Promise<void> {
+async function settle({ testbed, driver }: Run): Promise<void> {
   const [name, deadLetters] = ['settle', 'dlq.settle']
-  await stage.admin.createTopic({
+  await testbed.admin.createTopic({
     name: deadLetters,
     partitions: 1,
     configs: { 'errors.deadletterqueue.group.enable': 'true' },
@@ -94,10 +94,10 @@ async function settle({ stage, driver }: Run): Promise<void> {
     'share.retry.backoff.ms': String(BACKOFF_MS),
     'errors.deadletterqueue.topic.name': deadLetters,
   }
-  await createQueue(stage, name, { configs })
-  await sendJobs(stage, name, ['accept', 'release', 'accept', 'reject', 'accept'])
+  await createQueue(testbed, name, { configs })
+  await sendJobs(testbed, name, ['accept', 'release', 'accept', 'reject', 'accept'])
   const deliveries = await startMembers(driver, name, 'explicit')
-  await whenDelivered(stage, name, deliveries, 7)
+  await whenDelivered(testbed, name, deliveries, 7)
   const released = deliveries.filter(({ value }) => value === 'release')
   assert.deepEqual(
     released.map(({ deliveryCount }) => deliveryCount),
@@ -109,7 +109,7 @@ async function settle({ stage, driver }: Run): Promise<void> {
     'a record came back before its backoff ended',
   )
   const letters: unknown[] = []
-  for await (const record of stage.client.consumer({ topic: deadLetters, from: 'beginning' })) {
+  for await (const record of testbed.client.consumer({ topic: deadLetters, from: 'beginning' })) {
     const { offset, attempts } = parseDeadLetter(record)!
     if (letters.push([Buffer.from(record.value!).toString(), offset, attempts]) === 2) break
   }
@@ -119,97 +119,100 @@ async function settle({ stage, driver }: Run): Promise<void> {
   ])
 }
 
-async function renew({ stage, driver }: Run): Promise<void> {
-  await createQueue(stage, 'renew', { configs: { 'share.record.lock.duration.ms': String(LOCK_MS) } })
-  await sendJobs(stage, 'renew', ['renew'])
-  await whenDelivered(stage, 'renew', await startMembers(driver, 'renew', 'explicit'), 1)
+async function renew({ testbed, driver }: Run): Promise<void> {
+  await createQueue(testbed, 'renew', { configs: { 'share.record.lock.duration.ms': String(LOCK_MS) } })
+  await sendJobs(testbed, 'renew', ['renew'])
+  await whenDelivered(testbed, 'renew', await startMembers(driver, 'renew', 'explicit'), 1)
 }
 
 /** The records share a batch, which the default mode would deliver in one poll. */
-async function limitRecords({ stage, driver }: Run): Promise<void> {
+async function limitRecords({ testbed, driver }: Run): Promise<void> {
   const values = numbered('job', 20)
-  await createQueue(stage, 'limit')
-  await sendJobs(stage, 'limit', values)
+  await createQueue(testbed, 'limit')
+  await sendJobs(testbed, 'limit', values)
   const deliveries = await startMembers(driver, 'limit', 'record_limit')
-  await whenDelivered(stage, 'limit', deliveries, values.length)
+  await whenDelivered(testbed, 'limit', deliveries, values.length)
   assert.deepEqual(new Set(deliveries.map(({ value }) => value)), new Set(values))
   assert.equal(Math.max(...deliveries.map(({ pollSize }) => pollSize)), RECORD_LIMIT)
 }
 
-async function delay({ stage, driver }: Run): Promise<void> {
-  await createQueue(stage, 'delay')
+async function delay({ testbed, driver }: Run): Promise<void> {
+  await createQueue(testbed, 'delay')
   const deliveries = await startMembers(driver, 'delay', 'implicit')
   const dueMs = Date.now() + DELAY_MS
   await driver.schedule!('delay', dueMs, 'later')
-  await whenDelivered(stage, 'delay', deliveries, 1)
+  await whenDelivered(testbed, 'delay', deliveries, 1)
   assert.equal(deliveries[0]!.value, 'later')
   assert.ok(deliveries[0]!.atMs >= dueMs, 'a delayed record came early')
 }
 
 /** The records share a batch. The first fails twice, which holds up its key and no other. */
-async function orderByKey({ stage, driver }: Run): Promise<void> {
+async function orderByKey({ testbed, driver }: Run): Promise<void> {
   const topic = 'ordered'
   const configs = {
     'share.order.by.key': 'true',
     'share.delivery.count.limit': '2',
     'share.retry.backoff.ms': String(BACKOFF_MS),
   }
-  await createQueue(stage, topic, { configs })
+  await createQueue(testbed, topic, { configs })
   const jobs = [
     ['a', 'release'],
     ['a', 'accept'],
     ['b', 'reject'],
     ['a', 'accept'],
   ] as const
-  const producer = stage.client.producer()
+  const producer = testbed.client.producer()
   await Promise.all(jobs.map(([key, value]) => producer.send({ topic, key, value })))
   await producer.close()
   const deliveries = await startMembers(driver, topic, 'explicit')
-  await whenDelivered(stage, topic, deliveries, 5)
+  await whenDelivered(testbed, topic, deliveries, 5)
   assert.deepEqual(
     deliveries.map(({ value, pollSize }) => `${value} of ${pollSize}`),
     ['release of 2', 'reject of 2', 'release of 1', 'accept of 1', 'accept of 1'],
   )
 }
 
-async function pause({ stage, driver }: Run): Promise<void> {
+async function pause({ testbed, driver }: Run): Promise<void> {
   const name = 'paused'
-  await createQueue(stage, name)
-  await sendJobs(stage, name, ['before'])
+  await createQueue(testbed, name)
+  await sendJobs(testbed, name, ['before'])
   const deliveries = await startMembers(driver, name, 'implicit')
-  await whenDelivered(stage, name, deliveries, 1)
-  await stage.admin.queues.pause(name)
-  await sendJobs(stage, name, ['during'])
+  await whenDelivered(testbed, name, deliveries, 1)
+  await testbed.admin.queues.pause(name)
+  await sendJobs(testbed, name, ['during'])
   // The member keeps fetching until the delayed record has arrived too.
   await driver.schedule!(name, Date.now() + DELAY_MS, 'later')
-  await stage.until('two records wait', async () => (await stage.admin.queues.describe(name)).waiting === 2)
+  await testbed.until(
+    'two records wait',
+    async () => (await testbed.admin.queues.describe(name)).waiting === 2,
+  )
   assert.equal(deliveries.length, 1)
-  await stage.admin.queues.resume(name)
-  await whenDelivered(stage, name, deliveries, 3)
+  await testbed.admin.queues.resume(name)
+  await whenDelivered(testbed, name, deliveries, 3)
 }
 
 /** The member holds all records of a poll at once. */
-async function limitConcurrency({ stage, driver }: Run): Promise<void> {
+async function limitConcurrency({ testbed, driver }: Run): Promise<void> {
   const name = 'two-at-once'
-  await createQueue(stage, name, { partitions: PARTITIONS, configs: { 'share.concurrency.limit': '2' } })
-  await sendJobs(stage, name, numbered('job', 4 * PARTITIONS))
+  await createQueue(testbed, name, { partitions: PARTITIONS, configs: { 'share.concurrency.limit': '2' } })
+  await sendJobs(testbed, name, numbered('job', 4 * PARTITIONS))
   const deliveries = await startMembers(driver, name, 'implicit')
-  await whenDelivered(stage, name, deliveries, 4 * PARTITIONS)
+  await whenDelivered(testbed, name, deliveries, 4 * PARTITIONS)
   assert.ok(
     deliveries.every(({ pollSize }) => pollSize <= 2),
     'a poll exceeded the concurrency limit',
   )
 }
 
-async function limitRate({ stage, driver }: Run): Promise<void> {
+async function limitRate({ testbed, driver }: Run): Promise<void> {
   const name = 'ten-a-second'
-  await createQueue(stage, name, { partitions: PARTITIONS, configs: { 'share.rate.limit': '10/1s' } })
-  await sendJobs(stage, name, ['first'])
+  await createQueue(testbed, name, { partitions: PARTITIONS, configs: { 'share.rate.limit': '10/1s' } })
+  await sendJobs(testbed, name, ['first'])
   const deliveries = await startMembers(driver, name, 'implicit', 2)
-  await whenDelivered(stage, name, deliveries, 1)
+  await whenDelivered(testbed, name, deliveries, 1)
   const sentMs = Date.now()
-  await sendJobs(stage, name, numbered('job', 33))
-  await whenDelivered(stage, name, deliveries, 34)
+  await sendJobs(testbed, name, numbered('job', 33))
+  await whenDelivered(testbed, name, deliveries, 34)
   // Three are the burst. The margin is for the client's wall clock.
   assert.ok(
     Math.max(...deliveries.map(({ atMs }) => atMs)) - sentMs >= 2_900,
@@ -218,30 +221,30 @@ async function limitRate({ stage, driver }: Run): Promise<void> {
 }
 
 /** No record is lost with the coordinator and a third of the leaders, and none comes again once its accept is stored. */
-async function failOver({ stage, driver }: Run): Promise<void> {
+async function failOver({ testbed, driver }: Run): Promise<void> {
   const name = 'jobs'
-  await createQueue(stage, name, { partitions: PARTITIONS })
+  await createQueue(testbed, name, { partitions: PARTITIONS })
   const [before, during] = [numbered('before', JOBS), numbered('during', JOBS)]
-  await sendJobs(stage, name, before)
+  await sendJobs(testbed, name, before)
   const deliveries = await startMembers(driver, name, 'implicit', MEMBERS)
-  await whenDelivered(stage, name, deliveries, JOBS)
+  await whenDelivered(testbed, name, deliveries, JOBS)
   assert.deepEqual(new Set(deliveries.splice(0).map(({ value }) => value)), new Set(before))
-  const { coordinator } = await stage.admin.queues.describe(name)
+  const { coordinator } = await testbed.admin.queues.describe(name)
   // The description may show accepts that are not stored yet. Members wait for theirs when they close.
   await driver.leave()
   const again = await startMembers(driver, name, 'implicit', MEMBERS)
-  const inFlight = sendJobs(stage, name, during)
-  await stage.until('the members are at work', () => again.length > 0)
-  stage.cluster.signal(coordinator, 'SIGKILL')
+  const inFlight = sendJobs(testbed, name, during)
+  await testbed.until('the members are at work', () => again.length > 0)
+  testbed.cluster.signal(coordinator, 'SIGKILL')
   await inFlight
   const after = numbered('after', JOBS)
-  await sendJobs(stage, name, after)
+  await sendJobs(testbed, name, after)
   const values = (): Set<string> => new Set(again.map(({ value }) => value))
-  await stage.until('every record is delivered', () => values().size >= 2 * JOBS)
-  await whenFinished(stage, name)
+  await testbed.until('every record is delivered', () => values().size >= 2 * JOBS)
+  await whenFinished(testbed, name)
   assert.deepEqual(values(), new Set([...during, ...after]))
   await driver.leave()
-  await stage.until('the members have left', async () => {
-    return (await stage.admin.queues.describe(name)).members.length === 0
+  await testbed.until('the members have left', async () => {
+    return (await testbed.admin.queues.describe(name)).members.length === 0
   })
 }

@@ -2,30 +2,30 @@
 import assert from 'node:assert/strict'
 import type { CommandLine } from '../../benchmarks/peers/processes.ts'
 import { createQueue, numbered, SHARE_STEP, sendJobs, whenFinished } from './queue-scenario.ts'
-import type { Stage } from './stage.ts'
+import type { Testbed } from './testbed.ts'
 
 const NAME = 'jobs'
 const JOBS = 10
 
 /** @param command takes the class and its arguments as one text */
 export function shareToolSteps(
-  stage: Stage,
+  testbed: Testbed,
   command: (words: string) => CommandLine,
 ): Readonly<Record<string, () => Promise<void>>> {
   const tool = (words: string): Promise<string> =>
-    stage.programs.run(command(`consumer.group.ShareGroupCommand ${words}`))
+    testbed.programs.run(command(`consumer.group.ShareGroupCommand ${words}`))
   const describe = (view: string): Promise<string> => tool(`--describe --group ${NAME} ${view}`)
   return {
     async [SHARE_STEP]() {
-      await createQueue(stage, NAME)
-      await sendJobs(stage, NAME, numbered('job', JOBS))
+      await createQueue(testbed, NAME)
+      await sendJobs(testbed, NAME, numbered('job', JOBS))
       const printed: string[] = []
-      const member = stage.programs.start(
+      const member = testbed.programs.start(
         command(`consumer.ConsoleShareConsumer --topic ${NAME} --group ${NAME}`),
         (line) => printed.push(line),
       )
-      await stage.until('the console consumer has printed every record', () => printed.length >= JOBS)
-      await whenFinished(stage, NAME)
+      await testbed.until('the console consumer has printed every record', () => printed.length >= JOBS)
+      await whenFinished(testbed, NAME)
       assert.deepEqual(printed, numbered('job', JOBS))
       assert.match(
         await describe('--members'),
@@ -39,9 +39,9 @@ export function shareToolSteps(
       await tool(`--reset-offsets --group ${NAME} --topic ${NAME} --to-offset 4 --execute`)
       assert.match(await describe('--offsets'), new RegExp(`${NAME} +${NAME} +0 +4 +${JOBS - 4}`))
       assert.match(await tool(`--delete-offsets --group ${NAME} --topic ${NAME}`), /Successful/)
-      assert.deepEqual((await stage.admin.queues.describe(NAME)).topics, [])
+      assert.deepEqual((await testbed.admin.queues.describe(NAME)).topics, [])
       assert.match(await tool(`--delete --group ${NAME}`), /was successful/)
-      assert.deepEqual(await stage.admin.queues.list(), [])
+      assert.deepEqual(await testbed.admin.queues.list(), [])
     },
   }
 }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { listOffsetsApi } from '../../src/formats/kafka-wire/apis/fetch.ts'
 import { KafkaSocket } from '../kafka/kafka-socket.ts'
 import type { Run } from './scenario.ts'
-import { TOPIC } from './stage.ts'
+import { TOPIC } from './testbed.ts'
 import { INTERLEAVED, writeSteps } from './transaction-scenario.ts'
 
 const PARTITIONS = [0, 1, 2]
@@ -13,29 +13,29 @@ const LOCAL_STEPS = ['a lost', 'a abort', 'a kept', 'a commit']
 export function tieredStepsOf(run: Run): Readonly<Record<string, () => Promise<void>>> {
   return {
     async 'tiered topics'() {
-      const socket = await KafkaSocket.open(run.stage.brokers)
+      const socket = await KafkaSocket.open(run.testbed.brokers)
       await readBothTiers({ ...run, socket }).finally(() => socket.close())
     },
   }
 }
 
 async function readBothTiers(run: Run & { readonly socket: KafkaSocket }): Promise<void> {
-  const { stage, driver, socket } = run
+  const { testbed, driver, socket } = run
   const configs = { 'remote.storage.enable': 'true', 'local.retention.ms': '0' }
-  await stage.admin.createTopic({ name: TOPIC, partitions: PARTITIONS.length, configs })
+  await testbed.admin.createTopic({ name: TOPIC, partitions: PARTITIONS.length, configs })
   await writeSteps(run, INTERLEAVED, PARTITIONS)
   const partitions = PARTITIONS.map((partitionIndex) => ({
     partitionIndex,
     timestamp: EARLIEST_LOCAL_TIMESTAMP,
   }))
-  await stage.until('the records have left the disk', async () => {
+  await testbed.until('the records have left the disk', async () => {
     const { topics } = await socket.call(listOffsetsApi, 8, {
       replicaId: -1,
       topics: [{ name: TOPIC, partitions }],
     })
     return topics[0]!.partitions.every(({ offset }) => offset === INTERLEAVED.length)
   })
-  await stage.admin.alterConfigs({ topic: TOPIC, delete: ['local.retention.ms'] })
+  await testbed.admin.alterConfigs({ topic: TOPIC, delete: ['local.retention.ms'] })
   await writeSteps(run, LOCAL_STEPS, PARTITIONS)
 
   const expected = [...INTERLEAVED, ...LOCAL_STEPS].flatMap((step, offset) =>
@@ -48,7 +48,7 @@ async function readBothTiers(run: Run & { readonly socket: KafkaSocket }): Promi
     readCommitted: { fetchBytes: 250 },
     onRecord: ({ partition, offset, value }) => seen[partition]!.push(`${value as string}@${offset}`),
   })
-  await stage.until('the client has read the last records', () =>
+  await testbed.until('the client has read the last records', () =>
     seen.every((records) => records.includes(expected.at(-1)!)),
   )
   for (const records of seen) assert.deepEqual(records, expected)

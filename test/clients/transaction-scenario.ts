@@ -9,7 +9,7 @@ import { fetch, offsetsIn } from '../kafka/data/calls.ts'
 import { KafkaSocket } from '../kafka/kafka-socket.ts'
 import { WireProducer } from '../kafka/transactions/wire-producer.ts'
 import type { Run } from './scenario.ts'
-import { PARTITIONS, type Stage, TOPIC } from './stage.ts'
+import { PARTITIONS, type Testbed, TOPIC } from './testbed.ts'
 
 /** One offset each: a producer's letter, then a value or an outcome. Aborts overlap, and end in another order than they began. */
 export const INTERLEAVED =
@@ -31,7 +31,7 @@ interface TransactionRun extends Run {
 
 export function transactionStepsOf(run: Run): Readonly<Record<string, () => Promise<void>>> {
   const withSocket = (step: (run: TransactionRun) => Promise<void>) => async () => {
-    const socket = await KafkaSocket.open(run.stage.brokers)
+    const socket = await KafkaSocket.open(run.testbed.brokers)
     await step({ ...run, socket }).finally(() => socket.close())
   }
   return {
@@ -41,13 +41,13 @@ export function transactionStepsOf(run: Run): Readonly<Record<string, () => Prom
   }
 }
 
-async function transact({ stage, driver, socket }: TransactionRun): Promise<void> {
+async function transact({ testbed, driver, socket }: TransactionRun): Promise<void> {
   const group = 'processors'
   const outcomes = ['commit', 'abort', 'commit', 'abort'] as const
   await driver.transact!(group, outcomes)
   for (let partition = 0; partition < PARTITIONS; partition++) {
     const read = () => fetch(socket, TOPIC, { partition }, { isolationLevel: 1, maxWaitMs: 0 })
-    await stage.until(
+    await testbed.until(
       'each record has its marker',
       async () => (await read()).lastStableOffset === 2 * outcomes.length,
     )
@@ -57,12 +57,12 @@ async function transact({ stage, driver, socket }: TransactionRun): Promise<void
       ['1', '3'],
     )
   }
-  assert.equal(await committedOffset(stage, group, 0), 3)
+  assert.equal(await committedOffset(testbed, group, 0), 3)
 }
 
 /** TX-16: a fetch from any offset delivers exactly the committed records. TX-21: the position reaches the end of a compacted log. */
 async function readCommitted(run: TransactionRun): Promise<void> {
-  const { stage, client, driver, socket } = run
+  const { testbed, client, driver, socket } = run
   await writeLogs(run)
   const partitions = INTERLEAVED_PARTITIONS.map((partitionIndex, committedOffset) => ({
     partitionIndex,
@@ -75,7 +75,7 @@ async function readCommitted(run: TransactionRun): Promise<void> {
   }))
   for (const { fetchBytes, group, seen } of readers) {
     await socket.call(findCoordinatorApi, 3, { key: group })
-    await stage.until('the group has its start offsets', async () => {
+    await testbed.until('the group has its start offsets', async () => {
       const { topics } = await socket.call(offsetCommitApi, 8, {
         groupId: group,
         topics: [{ name: TOPIC, partitions }],
@@ -100,30 +100,30 @@ async function readCommitted(run: TransactionRun): Promise<void> {
   }
   const end = client.commitsOnlyRecords ? 1 : ENDS_IN_ABORT.length
   for (const { group } of readers)
-    await stage.until(
+    await testbed.until(
       `${group} has committed offset ${end} of the compacted log`,
-      async () => (await committedOffset(stage, group, COMPACTED_PARTITION)) === end,
+      async () => (await committedOffset(testbed, group, COMPACTED_PARTITION)) === end,
     )
   // A last record shows that the client has passed everything before it.
   await writeSteps(run, ['a kept', 'a commit'], [COMPACTED_PARTITION, ...INTERLEAVED_PARTITIONS])
   for (const { group, seen } of readers) {
-    await stage.until(`${group} has read every committed record`, () => seen.size >= expected.size)
+    await testbed.until(`${group} has read every committed record`, () => seen.size >= expected.size)
     assert.deepEqual(seen, expected)
   }
 }
 
 async function writeLogs(run: TransactionRun): Promise<void> {
-  const { stage, socket } = run
+  const { testbed, socket } = run
   const configs = {
     'cleanup.policy': 'compact',
     'segment.ms': '1000',
     'min.cleanable.dirty.ratio': '0',
     'delete.retention.ms': '0',
   }
-  await stage.admin.createTopic({ name: TOPIC, partitions: INTERLEAVED_PARTITIONS.at(-1)! + 1, configs })
+  await testbed.admin.createTopic({ name: TOPIC, partitions: INTERLEAVED_PARTITIONS.at(-1)! + 1, configs })
   await writeSteps(run, ENDS_IN_ABORT, [COMPACTED_PARTITION])
   // The empty batches that this leaves fill a small fetch, before the last marker of each producer.
-  await stage.until('compaction has removed the aborted records and the commit marker', async () => {
+  await testbed.until('compaction has removed the aborted records and the commit marker', async () => {
     const offsets = new Set<number>()
     for (const fetchOffset of ENDS_IN_ABORT.keys()) {
       const { records } = await fetch(socket, TOPIC, { partition: COMPACTED_PARTITION, fetchOffset })
@@ -131,24 +131,24 @@ async function writeLogs(run: TransactionRun): Promise<void> {
     }
     return [...offsets].join() === '0,4,5'
   })
-  await stage.admin.alterConfigs({ topic: TOPIC, delete: Object.keys(configs) })
+  await testbed.admin.alterConfigs({ topic: TOPIC, delete: Object.keys(configs) })
   await writeSteps(run, INTERLEAVED, INTERLEAVED_PARTITIONS)
 }
 
 export async function writeSteps(
-  { stage, socket }: TransactionRun,
+  { testbed, socket }: TransactionRun,
   steps: readonly string[],
   partitions: readonly number[],
 ): Promise<void> {
   const producers = new Map<string, WireProducer>()
   for (const step of steps) {
     const [id, action] = step.split(' ') as [string, string]
-    const producer = producers.get(id) ?? (await startProducer(stage, socket, id))
+    const producer = producers.get(id) ?? (await startProducer(testbed, socket, id))
     producers.set(id, producer)
     if (action !== 'commit' && action !== 'abort') await producer.write(action, partitions)
     else {
       assert.equal(await producer.end(action), 0)
-      await stage.until('the markers are written', async () => {
+      await testbed.until('the markers are written', async () => {
         const { transactionStates } = await socket.call(describeTransactionsApi, 0, {
           transactionalIds: [id],
         })
@@ -159,26 +159,26 @@ export async function writeSteps(
 }
 
 export async function startProducer(
-  stage: Stage,
+  testbed: Testbed,
   socket: KafkaSocket,
   transactionalId: string,
 ): Promise<WireProducer> {
   const producer = new WireProducer({
     transactionalId,
     protocol: 1,
-    topic: { name: TOPIC, topicId: (await stage.admin.describeTopic(TOPIC)).id },
+    topic: { name: TOPIC, topicId: (await testbed.admin.describeTopic(TOPIC)).id },
     coordinator: socket,
     leaderOf: () => socket,
     timestampMs: Date.now(),
   })
-  await stage.until('the coordinator has assigned a producer id', async () => {
+  await testbed.until('the coordinator has assigned a producer id', async () => {
     await socket.call(findCoordinatorApi, 3, { keyType: 1, key: transactionalId })
     return (await producer.init()) === 0
   })
   return producer
 }
 
-async function committedOffset(stage: Stage, group: string, index: number): Promise<number | null> {
-  const { partitions } = await stage.admin.groups.describe(group)
+async function committedOffset(testbed: Testbed, group: string, index: number): Promise<number | null> {
+  const { partitions } = await testbed.admin.groups.describe(group)
   return partitions.find(({ partition }) => partition === index)?.position ?? null
 }

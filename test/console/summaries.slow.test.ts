@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { clusterAlerts } from '../../console/overview/alerts.ts'
 import { EventFeed } from '../../console/overview/event-feed.ts'
-import { start } from './survey-stage.ts'
+import { start } from './surveyed-cluster.ts'
 
 describe('summaries of the console', () => {
   it('the replicas of one broker -> a size for each, also where it follows', async () => {

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { topicRows } from '../../console/topics/topic-rows.ts'
 import { ratesBetween } from '../../console/traffic/rates.ts'
 import { byteSize, duration, timeFormat } from '../../console/ui/format.ts'
-import { start } from './survey-stage.ts'
+import { start } from './surveyed-cluster.ts'
 
 describe('summaries of the console', () => {
   it('records written, read and deleted -> counted; a partial sum is unknown', async () => {

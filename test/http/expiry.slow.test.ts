@@ -8,7 +8,7 @@ import { tap } from '../client/keys/scene.ts'
 import { filesContaining } from '../io/storage/file-search.ts'
 import { FEW_INTERNAL_PARTITIONS } from '../scenarios/recovery/operator.ts'
 import { toArray } from '../support/promises.ts'
-import { type HttpScene, playHttp } from './stage.ts'
+import { type HttpScene, playHttp } from './http-scene.ts'
 
 const S = 't/streams/s'
 const ERASING = { eraseExpired: true }

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import type { Client } from '../../src/client/client.ts'
 import { createSharedState, Router } from '../../src/http/router.ts'
 import { range } from '../client/keys/scene.ts'
-import { type Caller, EventReader, ORIGIN, playHttp, RECORDS, TEXT } from './stage.ts'
+import { type Caller, EventReader, ORIGIN, playHttp, RECORDS, TEXT } from './http-scene.ts'
 
 const ADA = { authorization: 'Bearer ada' }
 const BOB = { authorization: 'Bearer bob' }

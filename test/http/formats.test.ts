@@ -8,7 +8,7 @@ import { PartitionCursor } from '../../src/http/reads/partition-cursor.ts'
 import { parseCreate } from '../../src/http/streams/stream-routes.ts'
 import { formatState, parseState } from '../../src/http/streams/stream-state.ts'
 import { ERRORS, type ErrorName, VltavaError } from '../../src/model/errors.ts'
-import { parseEvents } from './stage.ts'
+import { parseEvents } from './http-scene.ts'
 
 it('HTTP-02: every error of the client -> a write that may be stored is 504, and never a 4xx', () => {
   for (const code of Object.keys(ERRORS) as ErrorName[]) {

@@ -13,7 +13,7 @@ import { nodePackages } from '../clients/installs.ts'
 import { readDocument } from '../docs/documents.ts'
 import { programsOf } from '../docs/samples/claims.ts'
 import { POLL } from '../docs/samples/running-sample.ts'
-import { runCheck } from '../docs/samples/stage.ts'
+import { runCheck } from '../docs/samples/sandbox.ts'
 
 const PAGE = 'docs/reference/http-frameworks.md'
 

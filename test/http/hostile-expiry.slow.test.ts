@@ -7,7 +7,7 @@ import { bytes, type ProducerRecord, text, VltavaError } from '../../src/index.t
 import { range, tap } from '../client/keys/scene.ts'
 import { FEW_INTERNAL_PARTITIONS } from '../scenarios/recovery/operator.ts'
 import { toArray } from '../support/promises.ts'
-import { type HttpScene, playHttp } from './stage.ts'
+import { type HttpScene, playHttp } from './http-scene.ts'
 
 const OPTIONS = { settings: FEW_INTERNAL_PARTITIONS }
 const ID = 'hostile-id-0'

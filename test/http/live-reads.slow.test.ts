@@ -3,7 +3,7 @@ import { Client } from '../../src/client/client.ts'
 import { fetch, read } from '../../src/formats/protocol/fetch.ts'
 import { getKeys } from '../../src/formats/protocol/keys.ts'
 import { range, tap } from '../client/keys/scene.ts'
-import { CLOSE, EventReader, JSON_BODY, playHttp, RECORDS } from './stage.ts'
+import { CLOSE, EventReader, JSON_BODY, playHttp, RECORDS } from './http-scene.ts'
 
 const S = 't/streams/s'
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { CLOSE, ORIGIN, playHttp, TEXT } from './stage.ts'
+import { CLOSE, ORIGIN, playHttp, TEXT } from './http-scene.ts'
 
 export const S = 't/streams/s'
 

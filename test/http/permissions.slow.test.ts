@@ -11,7 +11,7 @@ import { type EmbeddedBroker, startBroker } from '../../src/server/start-broker.
 import { bearer, startGateway } from '../cli/gateway-support.ts'
 import { tap } from '../client/keys/scene.ts'
 import { makeDirectory, removeDirectory } from '../end-to-end/command.ts'
-import { playHttp, producer, RECORDS, TEXT } from './stage.ts'
+import { playHttp, producer, RECORDS, TEXT } from './http-scene.ts'
 
 type Access = 'read' | 'write'
 type Headers = Record<string, string>

@@ -1,4 +1,4 @@
-import type { Caller, Result } from './stage.ts'
+import type { Caller, Result } from './http-scene.ts'
 
 export const LINES = { 'content-type': 'application/x-ndjson' }
 export const PLAIN = { configs: { 'key.index': 'false' } }

@@ -3,8 +3,8 @@ import { z } from 'zod'
 import { json, text } from '../../src/index.ts'
 import { holdTransaction } from '../client/admin/held-transaction.ts'
 import { range } from '../client/keys/scene.ts'
+import { JSON_BODY, playHttp, RECORDS } from './http-scene.ts'
 import { LINES, PLAIN, stored, valuesOf } from './records-fixtures.ts'
-import { JSON_BODY, playHttp, RECORDS } from './stage.ts'
 
 describe('POST /records', () => {
   it('HTTP-12: a body that never ends, stops or breaks -> refused while it is read', () =>

@@ -3,8 +3,8 @@ import { append } from '../../src/formats/protocol/keys.ts'
 import { text } from '../../src/index.ts'
 import { connectionLost, tap } from '../client/keys/scene.ts'
 import { toArray } from '../support/promises.ts'
+import { type Caller, JSON_BODY, playHttp, RECORDS, UNCLEAN } from './http-scene.ts'
 import { LINES, PLAIN, stored, valuesOf } from './records-fixtures.ts'
-import { type Caller, JSON_BODY, playHttp, RECORDS, UNCLEAN } from './stage.ts'
 
 describe('POST /records', () => {
   it.each([

@@ -1,7 +1,7 @@
 // Senders repeat writes. A repeat with an id gets the first outcome, and a refused body leaves nothing that a repeat would duplicate.
 import { describe, expect, it } from 'vitest'
 import { text } from '../../src/index.ts'
-import { type Caller, playHttp, RECORDS, type Result } from './stage.ts'
+import { type Caller, playHttp, RECORDS, type Result } from './http-scene.ts'
 
 const LINES = { 'content-type': 'application/x-ndjson' }
 

@@ -1,6 +1,6 @@
 // A header or parameter that changes the meaning of a request is obeyed or refused.
 import { describe, expect, it } from 'vitest'
-import { type Caller, playHttp, RECORDS, type Result, TEXT } from './stage.ts'
+import { type Caller, playHttp, RECORDS, type Result, TEXT } from './http-scene.ts'
 
 /** The method with the path below the topic, and the headers. */
 type Row = readonly [line: string, headers?: Record<string, string>]

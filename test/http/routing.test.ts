@@ -2,7 +2,7 @@
 import { afterAll, describe, expect, it } from 'vitest'
 import { type AccessRequest, createHandler, type HandlerOptions } from '../../src/http/index.ts'
 import { createClient } from '../../src/index.ts'
-import { Caller, ORIGIN } from './stage.ts'
+import { Caller, ORIGIN } from './http-scene.ts'
 
 const client = createClient({ bootstrap: '127.0.0.1:1', log: null })
 afterAll(() => client.close())

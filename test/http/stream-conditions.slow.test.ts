@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { CLOSE, JSON_BODY, playHttp, producer } from './stage.ts'
+import { CLOSE, JSON_BODY, playHttp, producer } from './http-scene.ts'
 
 const S = 't/streams/s'
 const NEW = { 'if-none-match': '*' }

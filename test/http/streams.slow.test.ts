@@ -6,7 +6,7 @@ import { range, tap } from '../client/keys/scene.ts'
 import { FEW_INTERNAL_PARTITIONS } from '../scenarios/recovery/operator.ts'
 import { toArray } from '../support/promises.ts'
 import { sweepCount } from '../support/sweeps.ts'
-import { CLOSE, type Gateway, JSON_BODY, parseEvents, playHttp, producer, UNCLEAN } from './stage.ts'
+import { CLOSE, type Gateway, JSON_BODY, parseEvents, playHttp, producer, UNCLEAN } from './http-scene.ts'
 
 const S = 't/streams/s'
 const GONE = { status: 410, code: 'OFFSET_GONE' }

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { append } from '../../src/formats/protocol/keys.ts'
 import { bytes } from '../../src/index.ts'
 import { connectionLost, tap } from '../client/keys/scene.ts'
-import { CLOSE, playHttp, producer } from './stage.ts'
+import { CLOSE, playHttp, producer } from './http-scene.ts'
 
 const S = 't/streams/s'
 const GONE = { status: 410, code: 'OFFSET_GONE' }

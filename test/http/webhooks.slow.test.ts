@@ -2,7 +2,7 @@
 import { createHmac } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
 import { createHandler } from '../../src/http/index.ts'
-import { type Caller, JSON_BODY, playHttp, RECORDS } from './stage.ts'
+import { type Caller, JSON_BODY, playHttp, RECORDS } from './http-scene.ts'
 
 const OPTIONS = { ...RECORDS, storedHeaders: ['X-Event', 'x-signature'], idHeader: 'X-Delivery' }
 const LINES = { 'content-type': 'application/x-ndjson' }

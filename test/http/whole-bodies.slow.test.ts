@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { range } from '../client/keys/scene.ts'
+import { CLOSE, playHttp } from './http-scene.ts'
 import { itRefusesAbandonedBody, itRefusesParsedBodies, S, streamOf } from './partial-bodies.ts'
-import { CLOSE, playHttp } from './stage.ts'
 
 itRefusesParsedBodies([
   ['no bytes, but a length', '', { 'content-length': '5' }],

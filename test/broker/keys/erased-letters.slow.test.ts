@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { text } from '../../../src/index.ts'
-import { startLetters } from '../../client/dead-letters/erasure-stage.ts'
+import { startLetters } from './erasable-topic.ts'
 
 const KINDS = ['work', 'consume'] as const
 const NAMES = ['dlq.t.g', 'failed'] as const

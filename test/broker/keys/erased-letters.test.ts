@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { text } from '../../../src/index.ts'
-import { startLetters } from '../../client/dead-letters/erasure-stage.ts'
+import { startLetters } from './erasable-topic.ts'
 
 describe('the bytes of an erased letter', () => {
   it('a letter arrives after the erasure, and after the last check -> it is removed too', async () => {

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { text } from '../../../src/index.ts'
-import { start, valuesOf } from './erasure-stage.ts'
+import { start, valuesOf } from './erasable-topic.ts'
 
 it.each(['topic', 'marker'])(
   'the %s is deleted right after the erasure -> the result goes first',

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { start, valuesOf } from './erasure-stage.ts'
+import { start, valuesOf } from './erasable-topic.ts'
 
 it('a write has the id of an erased record -> it fails until the erasure is complete, and is then stored', async () => {
   const { cluster, topic } = await start()

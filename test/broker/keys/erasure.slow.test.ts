@@ -2,7 +2,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { ErasureLookup } from '../../../src/broker/key-filter/unerased-log.ts'
 import { text } from '../../../src/index.ts'
 import { toArray } from '../../support/promises.ts'
-import { start, valuesOf } from './erasure-stage.ts'
+import { start, valuesOf } from './erasable-topic.ts'
 
 describe('erase', () => {
   it("a tombstone, even with a marker's headers -> erases nothing", async () => {

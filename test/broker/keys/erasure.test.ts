@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { text } from '../../../src/index.ts'
-import { start, valuesOf } from './erasure-stage.ts'
+import { start, valuesOf } from './erasable-topic.ts'
 
 describe('erase', () => {
   it.each(['delete', 'compact'])(

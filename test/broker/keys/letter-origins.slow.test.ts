@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { PermanentError, text } from '../../../src/index.ts'
 import { failureHeaders } from '../../../src/model/queues/dead-letter-format.ts'
-import { startLetters } from '../../client/dead-letters/erasure-stage.ts'
+import { startLetters } from './erasable-topic.ts'
 
 const G = { topic: 't', group: 'g' } as const
 

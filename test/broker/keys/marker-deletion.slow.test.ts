@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { text } from '../../../src/index.ts'
-import { startLetters } from '../../client/dead-letters/erasure-stage.ts'
+import { startLetters } from './erasable-topic.ts'
 
 it('a replica of an erased dead letter is down -> a deletion of markers is refused until it is back', async () => {
   const { cluster, client, topic, worker, fail, storedIn } = await startLetters({ brokers: 3 })

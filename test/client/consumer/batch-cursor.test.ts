@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { ORDERS_0, staged } from '../groups/stage.ts'
 import { expectCleanClose } from '../harness.ts'
+import { ORDERS_0, withShop } from '../shop.ts'
 import { describeShapes, offsetsOf } from './batch-shapes.ts'
 import { append, withTopic } from './reading.ts'
 
@@ -19,10 +19,10 @@ describe('BatchCursor', () => {
 
   it(
     'in a group -> batches are committed whole, and a seek continues inside one',
-    staged({}, async (stage) => {
-      await stage.fill(3)
-      await stage.fill(3)
-      const consumer = stage.member()
+    withShop({}, async (shop) => {
+      await shop.fill(3)
+      await shop.fill(3)
+      const consumer = shop.member()
       const seen: number[][] = []
       for await (const batch of consumer.batches()) {
         if (seen.push(offsetsOf(batch)) === 1) consumer.seek(batch, 2)
@@ -30,19 +30,19 @@ describe('BatchCursor', () => {
       }
       await consumer.close()
       expect(seen).toEqual([[0, 1, 2], [2], [3, 4, 5]])
-      expect(await stage.resumesAt()).toEqual([3])
+      expect(await shop.resumesAt()).toEqual([3])
     }),
   )
 
   it(
     'causal -> stops before the record that waits for its dependency',
-    staged({ partitions: 2 }, async (stage) => {
-      const { producer } = stage
+    withShop({ partitions: 2 }, async (shop) => {
+      const { producer } = shop
       const { token } = await producer.send({ ...ORDERS_0, partition: 1, value: 'cause' })
       await Promise.all(
         [null, token, null].map((dependsOn) => producer.send({ ...ORDERS_0, value: 'v', dependsOn })),
       )
-      const consumer = stage.client.consumer({ topic: 'orders', from: 'beginning', causal: true })
+      const consumer = shop.client.consumer({ topic: 'orders', from: 'beginning', causal: true })
       const seen: string[] = []
       for await (const batch of consumer.batches())
         if (seen.push(`${batch.partition}@${offsetsOf(batch).join()}`) === 3) break

@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest'
 import { PartitionState } from '../../../src/client/consumer/subscription-state.ts'
-import { staged } from '../groups/stage.ts'
+import { withShop } from '../shop.ts'
 
 const PARTITIONS = 12
 const ROUNDS = 4
@@ -8,17 +8,17 @@ const ROUNDS = 4
 it.each(['alone', 'in a group'])(
   'a consumer %s tails many partitions, and one gets records -> no round looks at the others',
   (how) =>
-    staged({ partitions: PARTITIONS }, async (stage, sim) => {
-      for (let partition = 0; partition < PARTITIONS; partition++) await stage.fill(1, { partition })
+    withShop({ partitions: PARTITIONS }, async (shop, sim) => {
+      for (let partition = 0; partition < PARTITIONS; partition++) await shop.fill(1, { partition })
       const consumer =
         how === 'alone'
-          ? stage.client.consumer({ topic: 'orders', from: 'beginning' })
-          : stage.member({ autoCommit: false })
+          ? shop.client.consumer({ topic: 'orders', from: 'beginning' })
+          : shop.member({ autoCommit: false })
       const records = consumer[Symbol.asyncIterator]()
       for (let i = 0; i < PARTITIONS; i++) await records.next()
       await sim.sleep(2_000)
       const round = async (): Promise<void> => {
-        const [next] = await Promise.all([records.next(), stage.fill(1, { partition: 7 })])
+        const [next] = await Promise.all([records.next(), shop.fill(1, { partition: 7 })])
         expect(next.value.partition).toBe(7)
         await sim.sleep(10)
       }

@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/promises.ts'
 import { findErasures } from '../../../src/formats/protocol/erasure.ts'
 import { PermanentError, text, VltavaError } from '../../../src/index.ts'
+import { startLetters } from '../../broker/keys/erasable-topic.ts'
 import { tap } from '../keys/scene.ts'
-import { startLetters } from './erasure-stage.ts'
 import { letter, sendAll } from './letters.ts'
 
 const G = { topic: 't', group: 'g' } as const

@@ -3,7 +3,7 @@ import type { Client, ProducerRecord } from '../../../src/index.ts'
 import { parseReplayedRecord, topicProgressGroup } from '../../../src/model/queues/dead-letter-format.ts'
 import { type Simulation, simulate } from '../../../src/testing/index.ts'
 import { errorOf } from '../../support/promises.ts'
-import { logOfWarnings } from '../groups/stage.ts'
+import { logOfWarnings } from '../shop.ts'
 import { BILLING, DLQ, letter, RETRY, recordsOf, sendAll, valuesOf } from './letters.ts'
 
 const SHARED = 'failed'

@@ -3,14 +3,14 @@ import { deferred } from '../../../src/base/async/promises.ts'
 import { WATCHES_MAX } from '../../../src/client/group-wait/group-waits.ts'
 import { simulate } from '../../../src/testing/index.ts'
 import { errorOf, failure, never } from '../../support/promises.ts'
-import { staged } from '../groups/stage.ts'
-import { Requests, textTopic } from '../transactions/stage.ts'
-import { AT_ONCE, countOf, projector } from './stage.ts'
+import { Requests } from '../requests.ts'
+import { textTopic, withShop } from '../shop.ts'
+import { AT_ONCE, countOf, projector } from './projector.ts'
 
 describe('waitForGroup under load', () => {
   it(
     'thousands of waits -> few requests, and few commits',
-    staged({ partitions: 4 }, async ({ client }, sim) => {
+    withShop({ partitions: 4 }, async ({ client }, sim) => {
       const orders = textTopic(client, 'orders')
       const gate = deferred<void>()
       await projector(sim, () => gate.promise.then(() => sim.sleep(0.1))).ready()
@@ -36,7 +36,7 @@ describe('waitForGroup under load', () => {
 
   it(
     'too many groups at once -> SERVER_BUSY for the last, and other calls go on',
-    staged({}, async ({ client }, sim) => {
+    withShop({}, async ({ client }, sim) => {
       const orders = textTopic(client, 'orders')
       const receipt = await orders.send('a')
       const waits = Array.from({ length: WATCHES_MAX }, (_, i) =>
@@ -56,8 +56,8 @@ describe('waitForGroup under load', () => {
 describe('waitForGroup under faults', () => {
   it(
     'the partition moves to another member -> that one commits early',
-    staged({}, async (stage, sim) => {
-      const orders = textTopic(stage.client, 'orders')
+    withShop({}, async (shop, sim) => {
+      const orders = textTopic(shop.client, 'orders')
       const stuck = projector(sim, never, { shutdownTimeout: 0 })
       await stuck.ready()
       let handledAtMs = -Infinity
@@ -74,22 +74,22 @@ describe('waitForGroup under faults', () => {
   it.each(['kill', 'pause', 'stop'] as const)(
     '%s the coordinator -> the wait goes on at the next one',
     (fault) =>
-      staged({ brokers: 3 }, async (stage, sim) => {
-        const orders = textTopic(stage.client, 'orders')
+      withShop({ brokers: 3 }, async (shop, sim) => {
+        const orders = textTopic(shop.client, 'orders')
         await projector(sim, () => sim.sleep(1_000)).ready()
         const waiting = orders.waitForGroup('projector', await orders.send('a'))
         await sim.sleep(500)
-        sim.cluster[fault](await stage.coordinator())
+        sim.cluster[fault](await shop.coordinator())
         await expect(waiting).resolves.toBeUndefined()
       })(),
   )
 
   it(
     'the coordinator cannot replicate the commit -> the wait does not resolve',
-    staged({ brokers: 3 }, async (stage, sim) => {
-      const orders = textTopic(stage.client, 'orders')
+    withShop({ brokers: 3 }, async (shop, sim) => {
+      const orders = textTopic(shop.client, 'orders')
       await projector(sim, () => sim.sleep(300)).ready()
-      const coordinator = await stage.coordinator()
+      const coordinator = await shop.coordinator()
       const waiting = errorOf(orders.waitForGroup('projector', await orders.send('a'), { timeout: '500ms' }))
       await sim.sleep(200)
       const requests = new Requests()
@@ -104,7 +104,7 @@ describe('waitForGroup under faults', () => {
 
   it(
     'the cluster is down -> the timeout holds',
-    staged({}, async ({ client }, sim) => {
+    withShop({}, async ({ client }, sim) => {
       const orders = textTopic(client, 'orders')
       const receipt = await orders.send('a')
       sim.cluster.kill(1)

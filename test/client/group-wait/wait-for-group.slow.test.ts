@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest'
 import { text } from '../../../src/index.ts'
 import { errorOf, failure, never } from '../../support/promises.ts'
-import { staged, work } from '../groups/stage.ts'
-import { Requests, textTopic, valuesOf, withTransactions } from '../transactions/stage.ts'
-import { AT_ONCE, countOf, projector, timedOut } from './stage.ts'
+import { Requests } from '../requests.ts'
+import { textTopic, valuesOf, withShop, withTransactions, work } from '../shop.ts'
+import { AT_ONCE, countOf, projector, timedOut } from './projector.ts'
 
 describe('waitForGroup with receipts', () => {
   it(
     'nobody waits any more -> the worker keeps its commit interval, and the client sends nothing',
-    staged({}, async ({ client }, sim) => {
+    withShop({}, async ({ client }, sim) => {
       const orders = textTopic(client, 'orders')
       projector(sim)
       await orders.waitForGroup('projector', await orders.send('a'))
@@ -21,9 +21,9 @@ describe('waitForGroup with receipts', () => {
 
   it(
     'a loop over batches -> resolves once the body has finished',
-    staged({}, async (stage, sim) => {
-      const orders = textTopic(stage.client, 'orders')
-      const consumer = stage.member({ autoCommitIntervalMs: 3_600_000 })
+    withShop({}, async (shop, sim) => {
+      const orders = textTopic(shop.client, 'orders')
+      const consumer = shop.member({ autoCommitIntervalMs: 3_600_000 })
       let finished = 0
       const loop = (async () => {
         for await (const _batch of consumer.batches()) await sim.sleep(20).then(() => finished++)
@@ -37,9 +37,9 @@ describe('waitForGroup with receipts', () => {
 
   it(
     'a consumer without autoCommit -> is never made to commit',
-    staged({}, async (stage) => {
-      const orders = textTopic(stage.client, 'orders')
-      const { consumer } = work(stage.member({ autoCommit: false }))
+    withShop({}, async (shop) => {
+      const orders = textTopic(shop.client, 'orders')
+      const { consumer } = work(shop.member({ autoCommit: false }))
       const receipt = await orders.send('a')
       await expect(orders.waitForGroup('billing', receipt, { timeout: '2s' })).rejects.toMatchObject(
         timedOut('not committed yet'),
@@ -50,7 +50,7 @@ describe('waitForGroup with receipts', () => {
 
   it(
     'a failing record -> resolves only once it is a dead letter',
-    staged({}, async ({ client }, sim) => {
+    withShop({}, async ({ client }, sim) => {
       const orders = textTopic(client, 'orders')
       projector(sim, () => Promise.reject(new Error('no')), { retry: { attempts: 3 }, deadLetter: true })
       await orders.waitForGroup('projector', await orders.send('bad'))
@@ -60,7 +60,7 @@ describe('waitForGroup with receipts', () => {
 
   it(
     'a group that starts at the end after the send -> has passed the record without handling it',
-    staged({}, async ({ client }, sim) => {
+    withShop({}, async ({ client }, sim) => {
       const orders = textTopic(client, 'orders')
       const receipt = await orders.send('a')
       projector(sim, never, { from: 'end' })
@@ -93,11 +93,11 @@ describe('waitForGroup with receipts', () => {
 describe('waitForGroup without a receipt', () => {
   it(
     'an empty topic, or only deleted records -> resolves without a group',
-    staged({ partitions: 2 }, async (stage) => {
-      const orders = textTopic(stage.client, 'orders')
+    withShop({ partitions: 2 }, async (shop) => {
+      const orders = textTopic(shop.client, 'orders')
       await orders.waitForGroup('projector')
       const receipt = await orders.send('a', { partition: 0 })
-      await stage.client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 1 })
+      await shop.client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 1 })
       await orders.waitForGroup('projector', AT_ONCE)
       await expect(orders.waitForGroup('projector', receipt, AT_ONCE)).rejects.toMatchObject(
         timedOut('does not exist'),
@@ -107,7 +107,7 @@ describe('waitForGroup without a receipt', () => {
 
   it(
     'records that are sent later -> are not awaited',
-    staged({}, async ({ client }, sim) => {
+    withShop({}, async ({ client }, sim) => {
       const orders = textTopic(client, 'orders')
       await orders.send('first')
       const waiting = orders.waitForGroup('projector')
@@ -140,7 +140,7 @@ describe('waitForGroup without a receipt', () => {
 describe('waitForGroup fails', () => {
   it(
     'a timeout -> names the committed offset and the likely cause',
-    staged({}, async ({ client }, sim) => {
+    withShop({}, async ({ client }, sim) => {
       const orders = textTopic(client, 'orders')
       const [, stuck] = await orders.sendAll([{ value: 'a' }, { value: 'stuck' }])
       const expectCause = (cause: string, receipt = stuck) =>
@@ -173,7 +173,7 @@ describe('waitForGroup fails', () => {
 
   it(
     'wrong arguments -> an error with the remedy',
-    staged({}, async ({ client }) => {
+    withShop({}, async ({ client }) => {
       const orders = textTopic(client, 'orders')
       const receipt = await orders.send('a')
       const refund = await textTopic(client, 'refunds').send('a')
@@ -207,7 +207,7 @@ describe('waitForGroup fails', () => {
 
   it(
     'the name of a queue -> an error, even if the topic is empty',
-    staged({}, async ({ client }) => {
+    withShop({}, async ({ client }) => {
       const orders = textTopic(client, 'orders')
       await orders.work('mailer', () => {}).ready()
       const error = failure('INCONSISTENT_GROUP_PROTOCOL', '"mailer" is a queue')
@@ -220,7 +220,7 @@ describe('waitForGroup fails', () => {
 
   it(
     'the topic is deleted and created again -> old receipts fail, and old commits do not count',
-    staged({}, async ({ client }, sim) => {
+    withShop({}, async ({ client }, sim) => {
       const orders = textTopic(client, 'orders')
       const worker = projector(sim)
       const old = await orders.send('a')
@@ -247,7 +247,7 @@ describe('waitForGroup fails', () => {
 
   it(
     'a signal ends only its own wait, and client.close() ends all',
-    staged({}, async ({ client }, sim) => {
+    withShop({}, async ({ client }, sim) => {
       const orders = textTopic(client, 'orders')
       const receipt = await orders.send('a')
       const controller = new AbortController()

@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/promises.ts'
 import type { Receipt } from '../../../src/index.ts'
-import { staged } from '../groups/stage.ts'
-import { Requests, textTopic, withTransactions } from '../transactions/stage.ts'
-import { AT_ONCE, countOf, projector, timedOut } from './stage.ts'
+import { Requests } from '../requests.ts'
+import { textTopic, withShop, withTransactions } from '../shop.ts'
+import { AT_ONCE, countOf, projector, timedOut } from './projector.ts'
 
 describe('waitForGroup with receipts', () => {
   it(
     'any form of receipt, in any client -> resolves after the handler, without a commit interval',
-    staged({ partitions: 3 }, async ({ client }, sim) => {
+    withShop({ partitions: 3 }, async ({ client }, sim) => {
       const orders = textTopic(client, 'orders')
       const handled: string[] = []
       await projector(sim, ({ value }) => sim.sleep(10).then(() => handled.push(value))).ready()
@@ -30,7 +30,7 @@ describe('waitForGroup with receipts', () => {
 
   it(
     'a slow record with concurrency -> holds up later waits of its partition, and no others',
-    staged({ partitions: 2 }, async ({ client }, sim) => {
+    withShop({ partitions: 2 }, async ({ client }, sim) => {
       const orders = textTopic(client, 'orders')
       const slow = deferred<void>()
       await projector(sim, ({ value }) => value === 'slow' && slow.promise, { concurrency: 4 }).ready()
@@ -57,7 +57,7 @@ describe('waitForGroup with receipts', () => {
 
   it(
     'a committed offset from an earlier leader epoch than the record -> does not count',
-    staged({}, async ({ client }, sim) => {
+    withShop({}, async ({ client }, sim) => {
       const orders = textTopic(client, 'orders')
       projector(sim)
       const receipt = await orders.send('a')

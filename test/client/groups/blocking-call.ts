@@ -1,6 +1,6 @@
 import { expect, onTestFinished } from 'vitest'
 import { startCluster } from '../../../src/testing/index.ts'
-import { BILLING } from './stage.ts'
+import { BILLING } from '../shop.ts'
 
 export async function expectTurnAfterBlocking(kind: 'run' | 'async run' | 'loop'): Promise<void> {
   // Virtual time stands still while code computes, so this needs the real clock.

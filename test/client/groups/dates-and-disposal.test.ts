@@ -3,14 +3,14 @@ import { describe, expect, it } from 'vitest'
 import { resolveConsumerOptions } from '../../../src/client/consumer/consumer-options.ts'
 import { resolveGroupOptions } from '../../../src/client/groups/group-options.ts'
 import { resolveReadOptions } from '../../../src/client/session/read-options.ts'
-import { ORDERS_0, staged, work } from './stage.ts'
+import { ORDERS_0, withShop, work } from '../shop.ts'
 
 describe('from: a Date', () => {
   it.each([
     ['this realm', (ms: number) => new Date(ms)],
     ['another realm', (ms: number): Date => runInNewContext(`new Date(${ms})`)],
   ])('of %s -> every reader starts at the first record at or after it', (_, dateAt) =>
-    staged({}, async ({ client, producer }, sim) => {
+    withShop({}, async ({ client, producer }, sim) => {
       const nowMs = sim.clock.wallMs()
       for (const agoMs of [3_000, 2_000, 1_000])
         await producer.send({ ...ORDERS_0, value: 'v', timestampMs: nowMs - agoMs })
@@ -42,16 +42,16 @@ describe('from: a Date', () => {
 describe('consumers: disposal', () => {
   it(
     'the end of the block -> closed, and the processed offsets are committed',
-    staged({}, async (stage, sim) => {
-      await stage.fill(2)
-      const single = stage.client.consumer({ topic: 'orders' })
-      const { consumer, done } = work(stage.member({ autoCommitIntervalMs: 3_600_000 }))
+    withShop({}, async (shop, sim) => {
+      await shop.fill(2)
+      const single = shop.client.consumer({ topic: 'orders' })
+      const { consumer, done } = work(shop.member({ autoCommitIntervalMs: 3_600_000 }))
       {
         await using _single = single
         await using _member = consumer
         await sim.until(() => done.length === 2)
       }
-      expect([single.isClosed, consumer.isClosed, stage.committed]).toEqual([true, true, { 'orders/0': 2 }])
+      expect([single.isClosed, consumer.isClosed, shop.committed]).toEqual([true, true, { 'orders/0': 2 }])
     }),
   )
 })

@@ -2,44 +2,44 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { LeaderRetryState } from '../../../src/client/cluster/retry.ts'
 import { FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../../src/model/limits.ts'
-import { ORDERS_0, type Stage, staged, work } from './stage.ts'
+import { ORDERS_0, type Shop, withShop, work } from '../shop.ts'
 
 const KIB = 1024
 const topics = ['orders', 'refunds']
 
-async function createTopics(stage: Stage, count: number): Promise<string[]> {
+async function createTopics(shop: Shop, count: number): Promise<string[]> {
   const names = Array.from({ length: count }, (_, i) => `t${i}`)
-  await Promise.all(names.map((name) => stage.client.admin.createTopic({ name, partitions: 1 })))
+  await Promise.all(names.map((name) => shop.client.admin.createTopic({ name, partitions: 1 })))
   return names
 }
 
 describe('GroupConsumer: isolation of topics', () => {
   it(
     'a silent broker follows one topic and leads another -> the first is read from its leader after 5 s, the other waits on',
-    staged({ brokers: 3 }, async (stage, sim) => {
+    withShop({ brokers: 3 }, async (shop, sim) => {
       const [ordersLeader, silent] = [1, 2]
-      await stage.client.admin.reassignPartitions([
+      await shop.client.admin.reassignPartitions([
         { topic: 'orders', partition: 0, replicas: [ordersLeader, silent, 3] },
         { topic: 'refunds', partition: 0, replicas: [silent, ordersLeader, 3] },
       ])
-      for (const topic of topics) await stage.client.admin.electLeaders({ topic })
-      await stage.fill(1)
-      const consumer = stage.client.consumer({ topics, from: 'beginning', readFrom: silent })
+      for (const topic of topics) await shop.client.admin.electLeaders({ topic })
+      await shop.fill(1)
+      const consumer = shop.client.consumer({ topics, from: 'beginning', readFrom: silent })
       const { done } = work(consumer)
       const sources = () =>
         consumer.health().partitions.map(({ brokerId, lastError }) => [brokerId, lastError])
       await sim.sleep(10_000)
       expect([done.length, ...sources()]).toEqual([1, [silent, null], [silent, null]])
       sim.cluster.partition(['scenario'], [silent])
-      const [waitedMs] = await Promise.all([stage.timeUntil(() => done.length === 2), stage.fill(1)])
+      const [waitedMs] = await Promise.all([shop.timeUntil(() => done.length === 2), shop.fill(1)])
       expect(waitedMs).toBeLessThan(6_000)
       expect(sources()).toEqual([
         [ordersLeader, null],
         [silent, null],
       ])
       sim.cluster.heal()
-      await stage.fill(1, { topic: 'refunds' })
-      await stage.fill(1)
+      await shop.fill(1, { topic: 'refunds' })
+      await shop.fill(1)
       await sim.sleep(40_000)
       expect(done.toSorted()).toEqual(['orders/0@0', 'orders/0@1', 'orders/0@2', 'refunds/0@0'])
     }),
@@ -47,31 +47,31 @@ describe('GroupConsumer: isolation of topics', () => {
 
   it(
     'no session, and a seek during a long poll for two topics -> the records come at once',
-    staged({}, async (stage, sim) => {
-      await stage.fill(1)
+    withShop({}, async (shop, sim) => {
+      await shop.fill(1)
       for (let i = 0; i < FETCH_SESSIONS_PER_CONNECTION_MAX; i++)
-        await stage.client.consumer({ topic: 'refunds' }).ready()
-      const { consumer, done } = work(stage.client.consumer({ topics, from: 'beginning', maxWaitMs: 20_000 }))
+        await shop.client.consumer({ topic: 'refunds' }).ready()
+      const { consumer, done } = work(shop.client.consumer({ topics, from: 'beginning', maxWaitMs: 20_000 }))
       await sim.until(() => done.length === 1)
       consumer.pause()
       await sim.sleep(21_000)
       consumer.resume()
       await sim.sleep(1_000)
       consumer.seek(ORDERS_0, 0)
-      expect(await stage.timeUntil(() => done.length === 2)).toBeLessThan(200)
+      expect(await shop.timeUntil(() => done.length === 2)).toBeLessThan(200)
     }),
   )
 
   it(
     'a response has one batch of each of many partitions of two topics -> not every batch causes a plan of all partitions',
-    staged({ partitions: 100 }, async (stage, sim) => {
-      const consumer = stage.client.consumer({ topics, from: 'beginning' })
+    withShop({ partitions: 100 }, async (shop, sim) => {
+      const consumer = shop.client.consumer({ topics, from: 'beginning' })
       consumer.pause()
       const { done } = work(consumer)
       await consumer.ready()
       await Promise.all(
         topics.flatMap((topic) =>
-          Array.from({ length: 100 }, (_, partition) => stage.fill(1, { topic, partition })),
+          Array.from({ length: 100 }, (_, partition) => shop.fill(1, { topic, partition })),
         ),
       )
       const planned = vi.spyOn(LeaderRetryState.prototype, 'endBackoffIfNewLeader')
@@ -84,9 +84,9 @@ describe('GroupConsumer: isolation of topics', () => {
 
   it(
     'all topics but one wait for a retry with a backlog -> the last one is still read',
-    staged({}, async (stage, sim) => {
-      const stuck = await createTopics(stage, 15)
-      const consumer = stage.member({ topics: [...stuck, 'orders'], maxBufferedBytes: 512 * KIB })
+    withShop({}, async (shop, sim) => {
+      const stuck = await createTopics(shop, 15)
+      const consumer = shop.member({ topics: [...stuck, 'orders'], maxBufferedBytes: 512 * KIB })
       const { done } = work(
         consumer,
         ({ topic }) => {
@@ -98,29 +98,29 @@ describe('GroupConsumer: isolation of topics', () => {
       for (const [i, topic] of stuck.entries()) {
         consumer.pause([{ topic, partition: 0 }])
         for (let n = 0; n < (i < 8 ? 15 : 80); n++)
-          await stage.fill(1, { topic, value: new Uint8Array(2 * KIB) })
+          await shop.fill(1, { topic, value: new Uint8Array(2 * KIB) })
         await sim.sleep(1_200)
         consumer.resume([{ topic, partition: 0 }])
         await sim.sleep(100)
       }
       for (let i = 0; i < 3; i++) {
-        await stage.fill(1, { value: new Uint8Array(2 * KIB) })
-        expect(await stage.timeUntil(() => done.length > i)).toBeLessThan(2_000)
+        await shop.fill(1, { value: new Uint8Array(2 * KIB) })
+        expect(await shop.timeUntil(() => done.length > i)).toBeLessThan(2_000)
       }
     }),
   )
 
   it(
     'a topic borrows buffer during a long poll at another broker -> a seek there gets its records at once',
-    staged({ brokers: 2 }, async (stage, sim) => {
-      const names = await createTopics(stage, 8)
-      const described = await Promise.all(names.map((name) => stage.client.admin.describeTopic(name)))
+    withShop({ brokers: 2 }, async (shop, sim) => {
+      const names = await createTopics(shop, 8)
+      const described = await Promise.all(names.map((name) => shop.client.admin.describeTopic(name)))
       const ledBy = (id: number): string[] =>
         names.filter((_, i) => described[i]!.partitions[0]!.leader === id)
       const [stuck, sought] = [1, 2].map((id) => ({ topic: ledBy(id)[0]!, partition: 0 }))
-      await stage.fill(1, sought)
-      for (let n = 0; n < 40; n++) await stage.fill(1, { ...stuck, value: new Uint8Array(2 * KIB) })
-      const consumer = stage.member({ topics: names, maxBufferedBytes: 256 * KIB, maxWaitMs: 20_000 })
+      await shop.fill(1, sought)
+      for (let n = 0; n < 40; n++) await shop.fill(1, { ...stuck, value: new Uint8Array(2 * KIB) })
+      const consumer = shop.member({ topics: names, maxBufferedBytes: 256 * KIB, maxWaitMs: 20_000 })
       consumer.pause([stuck!])
       const { done } = work(
         consumer,
@@ -132,13 +132,13 @@ describe('GroupConsumer: isolation of topics', () => {
       await sim.until(() => done.length === 1)
       await sim.sleep(1_000)
       // Starts a long poll with the full reservation for each topic of broker 2.
-      await stage.fill(1, { topic: ledBy(2)[1]! })
+      await shop.fill(1, { topic: ledBy(2)[1]! })
       await sim.sleep(1_000)
       consumer.resume([stuck!])
       await sim.sleep(1_000)
       const { length } = done
       consumer.seek(sought!, 0)
-      expect(await stage.timeUntil(() => done.length > length)).toBeLessThan(200)
+      expect(await shop.timeUntil(() => done.length > length)).toBeLessThan(200)
     }),
   )
 })

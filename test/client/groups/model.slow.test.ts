@@ -6,7 +6,7 @@ import { type Random, seededRandom } from '../../../src/base/random.ts'
 import type { ConsumerRecord, GroupConsumer, RunOptions, VltavaError } from '../../../src/index.ts'
 import { randomChance, randomElement, randomIntBetween } from '../../../src/testing/process/random-choices.ts'
 import { errorOf } from '../../support/promises.ts'
-import { logOfWarnings, type Stage, staged, textOf } from './stage.ts'
+import { logOfWarnings, type Shop, textOf, withShop } from '../shop.ts'
 
 const PARTITIONS = [0, 1]
 const RECORDS = 40
@@ -70,7 +70,7 @@ interface Member {
 /** One group that reads the topic to its end. */
 class Round {
   readonly model: Model
-  readonly #stage: Stage
+  readonly #shop: Shop
   readonly #random: Random
   readonly #group: string
   readonly #options: RunOptions & { readonly concurrency: number }
@@ -79,12 +79,12 @@ class Round {
   #isCalm = false
 
   constructor(
-    stage: Stage,
+    shop: Shop,
     { keys, concurrency, seed }: { readonly keys: Keys; readonly concurrency: number; readonly seed: number },
   ) {
     const random = seededRandom(seed)
     this.model = new Model(keys, concurrency)
-    this.#stage = stage
+    this.#shop = shop
     this.#random = random
     this.#group = `group-${seed}`
     const retry = {
@@ -96,7 +96,7 @@ class Round {
   }
 
   async play(): Promise<void> {
-    const { sim } = this.#stage
+    const { sim } = this.#shop
     this.#join()
     for (let step = 0; step < STEPS; step++) {
       await sim.sleep(this.#random.below(120))
@@ -116,7 +116,7 @@ class Round {
     const log = logOfWarnings((event, { partition, offset }) => {
       if (event === 'dead-letter-sent') this.model.settle(partition as number, offset as number)
     })
-    const consumer = this.#stage.sim.client({ log }).consumer({
+    const consumer = this.#shop.sim.client({ log }).consumer({
       ...{ group: this.#group, topics: ['orders'], from: 'beginning', revokeTimeoutMs: REVOKE_TIMEOUT_MS },
       ...{
         autoCommitIntervalMs: 5,
@@ -160,7 +160,7 @@ class Round {
     const random = this.#random
     const { topic, partition, offset } = record
     const hangs = !this.#isCalm && randomChance(random, 2)
-    await this.#stage.sim.sleep(hangs ? 2 * REVOKE_TIMEOUT_MS : randomElement(random, [0, 5, 20, 150]))
+    await this.#shop.sim.sleep(hangs ? 2 * REVOKE_TIMEOUT_MS : randomElement(random, [0, 5, 20, 150]))
     const action = this.#isCalm ? 'finish' : randomElement(random, ACTIONS)
     const named = randomChance(random, 50) ? record : { topic, partition }
     if (action === 'throw') throw new Error('declined')
@@ -233,7 +233,7 @@ describe('GroupConsumer: run against a model', () => {
   it.each([1, 2, 4, 32])(
     'concurrency %i -> no record is skipped, no commit passes an unfinished one, and keys keep their order',
     (concurrency) =>
-      staged({ partitions: PARTITIONS.length }, async (stage, sim) => {
+      withShop({ partitions: PARTITIONS.length }, async (shop, sim) => {
         const keys = PARTITIONS.map(() =>
           Array.from({ length: RECORDS }, () => randomElement(sim.random, ['a', 'a', 'b', 'c', 'd', null])),
         )
@@ -242,12 +242,12 @@ describe('GroupConsumer: run against a model', () => {
         for (let offset = 0; offset < RECORDS; offset += 2)
           await Promise.all(
             PARTITIONS.map((partition) =>
-              stage.fill(keys[partition]!.slice(offset, offset + 2), { partition, value }),
+              shop.fill(keys[partition]!.slice(offset, offset + 2), { partition, value }),
             ),
           )
         for (let i = 0; i < ROUNDS; i++) {
           const seed = 1_000 * concurrency + i
-          const round = new Round(stage, { keys, concurrency, seed })
+          const round = new Round(shop, { keys, concurrency, seed })
           await round.play()
           expect(round.model.violations, `seed ${seed}`).toEqual([])
         }

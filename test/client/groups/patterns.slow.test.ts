@@ -5,13 +5,13 @@ import type { GroupConsumerOptions } from '../../../src/index.ts'
 import { TOPICS_PER_GROUP_MAX } from '../../../src/model/limits.ts'
 import { simulate } from '../../../src/testing/index.ts'
 import { errorOf } from '../../support/promises.ts'
-import { logOfWarnings, ORDERS_0, type Stage, staged, work } from './stage.ts'
+import { logOfWarnings, ORDERS_0, type Shop, withShop, work } from '../shop.ts'
 
 const ORDERS = /^orders/
 const POLL_INTERVAL_MS = 30_000
 
 /** Creates a topic with one record in each partition. */
-async function create({ client }: Stage, name: string, partitions = 1): Promise<void> {
+async function create({ client }: Shop, name: string, partitions = 1): Promise<void> {
   await client.admin.createTopic({ name, partitions })
   const producer = client.producer()
   for (let partition = 0; partition < partitions; partition++)
@@ -20,22 +20,22 @@ async function create({ client }: Stage, name: string, partitions = 1): Promise<
 }
 
 describe.each([null, 'billing'])('GroupConsumer: a pattern, with the group %s', (group) => {
-  const open = ({ sim }: Stage, given: Partial<GroupConsumerOptions> = {}) =>
+  const open = ({ sim }: Shop, given: Partial<GroupConsumerOptions> = {}) =>
     sim.client().consumer({ group, topics: ORDERS, ...given })
 
   it(
     'from end -> new records of the first matches, and all records of later topics and partitions',
-    staged({ brokers: 3 }, async (stage) => {
-      await stage.fill(2)
-      const { consumer, done } = work(open(stage, { from: 'end' }))
+    withShop({ brokers: 3 }, async (shop) => {
+      await shop.fill(2)
+      const { consumer, done } = work(open(shop, { from: 'end' }))
       await consumer.ready()
       expect(consumer.topics).toEqual(['orders'])
-      await stage.fill(1)
-      await create(stage, 'orders.eu', 2)
-      await create(stage, 'old-orders')
-      await stage.client.admin.createPartitions('orders', 2)
-      await stage.fill(1, { partition: 1 })
-      expect(await stage.timeUntil(() => done.length === 4)).toBeLessThan(1_000)
+      await shop.fill(1)
+      await create(shop, 'orders.eu', 2)
+      await create(shop, 'old-orders')
+      await shop.client.admin.createPartitions('orders', 2)
+      await shop.fill(1, { partition: 1 })
+      expect(await shop.timeUntil(() => done.length === 4)).toBeLessThan(1_000)
       expect(done.toSorted()).toEqual(['orders.eu/0@0', 'orders.eu/1@0', 'orders/0@2', 'orders/1@0'])
       expect(consumer.topics).toEqual(['orders', 'orders.eu'])
       expect(await consumer.positions()).toMatchObject(await consumer.endOffsets())
@@ -44,23 +44,23 @@ describe.each([null, 'billing'])('GroupConsumer: a pattern, with the group %s', 
 
   it(
     'no match yet, then a topic that is deleted and created again -> healthy throughout, and each is read from its beginning',
-    staged({}, async (stage, sim) => {
-      const { consumer, done } = work(open(stage, { topics: /^late/ }))
+    withShop({}, async (shop, sim) => {
+      const { consumer, done } = work(open(shop, { topics: /^late/ }))
       await consumer.ready()
       expect([consumer.topics, await consumer.endOffsets()]).toEqual([[], []])
       for (const count of [1, 2]) {
-        await create(stage, 'late')
+        await create(shop, 'late')
         await sim.until(() => done.length === count)
-        await stage.client.admin.deleteTopic('late')
+        await shop.client.admin.deleteTopic('late')
         await sim.until(() => consumer.topics.length + consumer.assignment().length === 0, {
           timeoutMs: 2_000,
         })
         expect(consumer.health()).toMatchObject({ live: true, progressing: true, lastError: null })
       }
-      await create(stage, 'late')
+      await create(shop, 'late')
       await sim.until(() => done.length === 3)
-      await stage.client.admin.deleteTopic('late')
-      await create(stage, 'late', 2)
+      await shop.client.admin.deleteTopic('late')
+      await create(shop, 'late', 2)
       await sim.until(() => done.length === 5)
       expect(done.toSorted()).toEqual(['late/0@0', 'late/0@0', 'late/0@0', 'late/0@0', 'late/1@0'])
     }),
@@ -68,11 +68,11 @@ describe.each([null, 'billing'])('GroupConsumer: a pattern, with the group %s', 
 
   it(
     'names beside patterns -> each topic once, and a name must still exist',
-    staged({}, async (stage) => {
-      const { consumer, ended } = work(open(stage, { topics: ['refunds', ORDERS, /s$/] }))
+    withShop({}, async (shop) => {
+      const { consumer, ended } = work(open(shop, { topics: ['refunds', ORDERS, /s$/] }))
       await consumer.ready()
       expect(consumer.topics).toEqual(['refunds', 'orders'])
-      await stage.client.admin.deleteTopic('refunds')
+      await shop.client.admin.deleteTopic('refunds')
       expect((await ended)?.message).toContain('"refunds" does not exist')
     }),
   )
@@ -81,10 +81,10 @@ describe.each([null, 'billing'])('GroupConsumer: a pattern, with the group %s', 
     ['before', true],
     ['after', false],
   ])('the dead-letter topic matches, and is found %s run starts -> never read', (_, isReadyFirst) =>
-    staged({}, async (stage, sim) => {
-      await create(stage, 'orders.dead')
-      await stage.fill(['a', 'b', 'c'])
-      const consumer = open(stage, { from: 'beginning' })
+    withShop({}, async (shop, sim) => {
+      await create(shop, 'orders.dead')
+      await shop.fill(['a', 'b', 'c'])
+      const consumer = open(shop, { from: 'beginning' })
       if (isReadyFirst) await consumer.ready().then(() => sim.sleep(1_000))
       const seen: string[] = []
       const fail = ({ topic }: { topic: string }): never => {
@@ -92,26 +92,26 @@ describe.each([null, 'billing'])('GroupConsumer: a pattern, with the group %s', 
         throw new Error('no')
       }
       work(consumer, fail, { concurrency: 4, retry: { attempts: 1, deadLetterTopic: 'orders.dead' } })
-      await create(stage, 'orders.eu')
+      await create(shop, 'orders.eu')
       await sim.sleep(POLL_INTERVAL_MS + 1_000)
       expect(seen.toSorted()).toEqual(['orders', 'orders', 'orders', 'orders.eu'])
       expect(consumer.topics).toEqual(['orders', 'orders.eu'])
-      expect((await stage.client.read({ topic: 'orders.dead' })).records).toHaveLength(5)
+      expect((await shop.client.read({ topic: 'orders.dead' })).records).toHaveLength(5)
     })(),
   )
 
   it(
     'pause before the topic exists, seek and tokens -> as for a named topic',
-    staged({}, async (stage, sim) => {
+    withShop({}, async (shop, sim) => {
       const eu = { topic: 'orders.eu', partition: 0 }
-      const consumer = open(stage, { maxBufferedBytes: 65_536 })
+      const consumer = open(shop, { maxBufferedBytes: 65_536 })
       consumer.pause([eu])
       expect(() => consumer.pause([{ topic: 'refunds', partition: 0 }])).toThrow('/^orders/')
       const tokens: string[] = []
       const { done } = work(consumer, (record) => tokens.push(consumer.tokenOf(record)))
       await consumer.ready()
-      await stage.client.admin.createTopic({ name: eu.topic })
-      const { token } = await stage.producer.send({ ...eu, value: 'v' })
+      await shop.client.admin.createTopic({ name: eu.topic })
+      const { token } = await shop.producer.send({ ...eu, value: 'v' })
       await sim.sleep(2_000)
       expect(consumer.health().partitions).toMatchObject([ORDERS_0, { ...eu, isPaused: true }])
       expect(done).toEqual([])
@@ -125,8 +125,8 @@ describe.each([null, 'billing'])('GroupConsumer: a pattern, with the group %s', 
 
   it(
     'a topic is created while the consumer is cut off -> health tells, and the topic is found on return',
-    staged({}, async (stage, sim) => {
-      const clients: Stage['client'][] = []
+    withShop({}, async (shop, sim) => {
+      const clients: Shop['client'][] = []
       sim.process('worker', async (process) => {
         clients.push(process.client())
         await process.sleep(600_000)
@@ -135,7 +135,7 @@ describe.each([null, 'billing'])('GroupConsumer: a pattern, with the group %s', 
       const { consumer, done } = work(clients[0]!.consumer({ group, topics: /^late/ }))
       await consumer.ready()
       sim.cluster.partition(['worker'], [1])
-      await create(stage, 'late')
+      await create(shop, 'late')
       await sim.until(() => consumer.health().stalled?.reason === 'topic', { timeoutMs: 90_000 })
       sim.cluster.heal()
       await sim.until(() => done.length === 1)
@@ -177,10 +177,10 @@ describe('GroupConsumer: what a pattern matches', () => {
     [Object.freeze(/^ORDERS$/gi), ['orders']],
     [runInNewContext('/^refunds$/') as RegExp, ['refunds']],
   ])('%s -> %j', (topics, expected) =>
-    staged({}, async (stage) => {
-      await create(stage, 'orders.eu')
-      await stage.member().ready()
-      const consumer = stage.client.consumer({ topics })
+    withShop({}, async (shop) => {
+      await create(shop, 'orders.eu')
+      await shop.member().ready()
+      const consumer = shop.client.consumer({ topics })
       expect((await consumer.endOffsets()).map(({ topic }) => topic)).toEqual(expected)
       await consumer.ready()
       expect(consumer.topics).toEqual(expected)
@@ -189,9 +189,9 @@ describe('GroupConsumer: what a pattern matches', () => {
 
   it(
     'more topics than the limit -> an error that names the pattern and the remedy',
-    staged({}, async (stage) => {
+    withShop({}, async (shop) => {
       const names = Array.from({ length: TOPICS_PER_GROUP_MAX - 1 }, (_, i) => `missing-${i}`)
-      const consumer = stage.member({ topics: [...names, /s$/], waitForTopics: true })
+      const consumer = shop.member({ topics: [...names, /s$/], waitForTopics: true })
       for (const error of [await errorOf(consumer.endOffsets()), await work(consumer).ended]) {
         expect(error?.code).toBe('GROUP_MAX_SIZE_REACHED')
         expect(error?.message).toMatch(/\/s\$\/.* 1001 topics.*Narrow the pattern/)
@@ -201,14 +201,14 @@ describe('GroupConsumer: what a pattern matches', () => {
 
   it(
     'a RegExp as topic -> the error points to topics',
-    staged({}, async ({ client }) => {
+    withShop({}, async ({ client }) => {
       expect(() => client.consumer({ topic: ORDERS as never })).toThrow('write topics: /^orders/')
     }),
   )
 
   it(
     'no broker is reachable -> BOOTSTRAP_UNREACHABLE',
-    staged({}, async (_, sim) => {
+    withShop({}, async (_, sim) => {
       sim.cluster.kill(1)
       const { ended } = work(sim.client().consumer({ group: 'billing', topics: ORDERS }))
       expect(await ended).toMatchObject({ code: 'BOOTSTRAP_UNREACHABLE' })
@@ -222,26 +222,26 @@ describe('GroupConsumer: a pattern in a group that starts from the end', () => {
 
   it(
     'a topic is created while the group is stopped -> read from its beginning',
-    staged({}, async (stage, sim) => {
-      const first = stage.member(FROM_END)
+    withShop({}, async (shop, sim) => {
+      const first = shop.member(FROM_END)
       await first.ready()
       await first.close()
-      await create(stage, 'orders.eu', 2)
-      const { done } = work(stage.member(FROM_END))
+      await create(shop, 'orders.eu', 2)
+      const { done } = work(shop.member(FROM_END))
       await sim.until(() => done.length === 2)
-      expect([done.toSorted(), stage.warnings]).toEqual([['orders.eu/0@0', 'orders.eu/1@0'], []])
+      expect([done.toSorted(), shop.warnings]).toEqual([['orders.eu/0@0', 'orders.eu/1@0'], []])
     }),
   )
 
   it(
     'the same when nothing had matched, so that the group has no offsets -> from applies',
-    staged({}, async (stage) => {
+    withShop({}, async (shop) => {
       const options = { ...FROM_END, topics: /^late/ }
-      const first = stage.member(options)
+      const first = shop.member(options)
       await first.ready()
       await first.close()
-      await create(stage, 'late')
-      const second = stage.member(options)
+      await create(shop, 'late')
+      const second = shop.member(options)
       await second.ready()
       expect(await second.positions()).toContainEqual(expect.objectContaining({ topic: 'late', offset: 1 }))
     }),
@@ -249,12 +249,12 @@ describe('GroupConsumer: a pattern in a group that starts from the end', () => {
 
   it(
     'two members start at once, with a name beside the pattern -> neither reads old records',
-    staged({}, async (stage, sim) => {
-      for (const name of ['orders.eu', 'orders.us', 'orders.jp']) await create(stage, name)
-      await stage.fill(1, { topic: 'refunds' })
-      const workers = [1, 2].map(() => work(stage.member({ ...FROM_END, topics: ['refunds', ORDERS] })))
+    withShop({}, async (shop, sim) => {
+      for (const name of ['orders.eu', 'orders.us', 'orders.jp']) await create(shop, name)
+      await shop.fill(1, { topic: 'refunds' })
+      const workers = [1, 2].map(() => work(shop.member({ ...FROM_END, topics: ['refunds', ORDERS] })))
       await Promise.all(workers.map(({ consumer }) => consumer.ready()))
-      await stage.fill(1, { topic: 'orders.eu' })
+      await shop.fill(1, { topic: 'orders.eu' })
       await sim.sleep(3_000)
       expect(workers.flatMap(({ done }) => done)).toEqual(['orders.eu/0@1'])
     }),
@@ -262,15 +262,15 @@ describe('GroupConsumer: a pattern in a group that starts from the end', () => {
 
   it(
     'a static member restarts -> keeps its partitions, and the other member is not disturbed',
-    staged({ partitions: 2 }, async (stage, sim) => {
-      const first = stage.member({ ...FROM_END, instanceId: 'a' })
+    withShop({ partitions: 2 }, async (shop, sim) => {
+      const first = shop.member({ ...FROM_END, instanceId: 'a' })
       const changes: unknown[] = []
-      const other = stage.member({ ...FROM_END, onAssigned: (partitions) => changes.push(partitions) })
+      const other = shop.member({ ...FROM_END, onAssigned: (partitions) => changes.push(partitions) })
       await Promise.all([first.ready(), other.ready()])
       await sim.until(() => first.assignment().length === 1 && other.assignment().length === 1)
       const [owned, changesBefore] = [first.assignment(), changes.length]
       await first.close()
-      const second = stage.member({ ...FROM_END, instanceId: 'a' })
+      const second = shop.member({ ...FROM_END, instanceId: 'a' })
       await second.ready()
       await sim.sleep(3_000)
       expect([second.assignment(), changes.length]).toEqual([owned, changesBefore])
@@ -318,7 +318,7 @@ describe('GroupConsumer: a pattern in a group that starts from the end', () => {
 describe('GroupConsumer: the first commit of a pattern', () => {
   it(
     'a match is gone by then -> the consumer starts',
-    staged({}, async (stage, sim) => {
+    withShop({}, async (shop, sim) => {
       const commit = vi
         .spyOn(GroupCoordinator.prototype, 'commit')
         .mockResolvedValueOnce([{ code: 'UNKNOWN_TOPIC_OR_PARTITION', detail: 'gone' }])
@@ -327,7 +327,7 @@ describe('GroupConsumer: the first commit of a pattern', () => {
         sim.client().consumer({ group: 'billing', topics: ORDERS, from: 'end' }),
       )
       await consumer.ready()
-      await stage.fill(1)
+      await shop.fill(1)
       await sim.until(() => done.length > 0)
       expect([commit.mock.calls[0]![1].initial, done]).toEqual([true, ['orders/0@0']])
     }),

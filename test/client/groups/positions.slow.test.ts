@@ -1,20 +1,20 @@
 import { describe, expect, it } from 'vitest'
 import { errorOf, never } from '../../support/promises.ts'
-import { ORDERS_0, staged, work } from './stage.ts'
+import { ORDERS_0, withShop, work } from '../shop.ts'
 
 describe('GroupConsumer: positions', () => {
   it(
     'a loop inside one batch -> commits, positions and stalls follow each record',
-    staged({}, async (stage, sim) => {
-      await stage.fill(6)
-      const consumer = stage.member({ problemAfterMs: 1_000 })
+    withShop({}, async (shop, sim) => {
+      await shop.fill(6)
+      const consumer = shop.member({ problemAfterMs: 1_000 })
       const seen: unknown[] = []
       for await (const { offset } of consumer) {
         await sim.sleep(offset === 4 ? 1_200 : 600)
         const [position] = await consumer.positions()
         seen.push([
           position!.offset,
-          stage.committed['orders/0'] ?? 0,
+          shop.committed['orders/0'] ?? 0,
           consumer.health().stalled?.record?.offset,
         ])
         if (offset === 5) break
@@ -25,9 +25,9 @@ describe('GroupConsumer: positions', () => {
 
   it(
     'a loop is left -> its record comes again, unless the body has committed',
-    staged({}, async (stage) => {
-      await stage.fill(5)
-      const consumer = stage.member()
+    withShop({}, async (shop) => {
+      await shop.fill(5)
+      const consumer = shop.member()
       const seen: number[] = []
       for await (const { offset } of consumer) if (seen.push(offset) === 2) break
       for await (const { offset } of consumer) {
@@ -39,84 +39,84 @@ describe('GroupConsumer: positions', () => {
       await consumer.commit()
       await consumer.close()
       expect(seen).toEqual([0, 1, 1, 2, 3])
-      expect(await stage.resumesAt()).toEqual([3])
+      expect(await shop.resumesAt()).toEqual([3])
     }),
   )
 
   it(
     'commit with offsets, as in kafkajs -> INVALID_ARGUMENT, and nothing is stored',
-    staged({}, async (stage) => {
-      await stage.fill(5)
-      const consumer = stage.member({ autoCommit: false })
+    withShop({}, async (shop) => {
+      await shop.fill(5)
+      const consumer = shop.member({ autoCommit: false })
       for await (const { offset } of consumer) if (offset === 3) break
       const offsets = [{ ...ORDERS_0, offset: 1 }] as never
       await expect(consumer.commit(offsets)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
       await consumer.close()
-      expect(stage.committed).toEqual({})
+      expect(shop.committed).toEqual({})
     }),
   )
 
   it(
     'batches: the one at which the loop is left -> comes again as a whole',
-    staged({}, async (stage) => {
-      await stage.fill(3)
-      await stage.fill(3)
-      const consumer = stage.member()
+    withShop({}, async (shop) => {
+      await shop.fill(3)
+      await shop.fill(3)
+      const consumer = shop.member()
       for await (const batch of consumer.batches()) if (batch.nextOffset === 6) break
       await consumer.close()
-      expect(await stage.resumesAt()).toEqual([3])
+      expect(await shop.resumesAt()).toEqual([3])
     }),
   )
 
   it(
     'close in the body -> does not wait for it; the signal -> does',
-    staged({}, async (stage, sim) => {
-      await stage.fill(5)
-      const first = stage.member({ revokeTimeoutMs: 3_600_000 })
+    withShop({}, async (shop, sim) => {
+      await shop.fill(5)
+      const first = shop.member({ revokeTimeoutMs: 3_600_000 })
       for await (const { offset } of first) if (offset === 1) await first.close()
-      expect(stage.committed).toEqual({ 'orders/0': 1 })
+      expect(shop.committed).toEqual({ 'orders/0': 1 })
       const stop = new AbortController()
-      for await (const _ of stage.member({ signal: stop.signal })) {
+      for await (const _ of shop.member({ signal: stop.signal })) {
         stop.abort()
         await sim.sleep(1_000)
       }
-      expect(stage.committed).toEqual({ 'orders/0': 2 })
+      expect(shop.committed).toEqual({ 'orders/0': 2 })
     }),
   )
 
   it(
     'autoCommit false -> only commit() stores, also when it is not awaited before close',
-    staged({}, async (stage, sim) => {
-      await stage.fill(5)
-      const consumer = stage.member({ autoCommit: false })
+    withShop({}, async (shop, sim) => {
+      await shop.fill(5)
+      const consumer = shop.member({ autoCommit: false })
       const commits: Promise<void>[] = []
       for await (const { offset } of consumer) {
         if (offset === 1) await sim.sleep(1_000)
-        if (offset === 1) expect(stage.committed).toEqual({})
+        if (offset === 1) expect(shop.committed).toEqual({})
         if (offset === 1 || offset === 2) commits.push(consumer.commit())
         if (offset === 4) break
       }
       await Promise.all([consumer.close(), ...commits])
-      expect(await stage.resumesAt()).toEqual([3])
+      expect(await shop.resumesAt()).toEqual([3])
     }),
   )
 
   it(
     'from end, and a crash before any commit -> the successor skips nothing',
-    staged({ partitions: 2 }, async (stage, sim) => {
-      await stage.fill(2)
+    withShop({ partitions: 2 }, async (shop, sim) => {
+      await shop.fill(2)
       const worker = sim.process('worker', (own) =>
         own
           .client()
-          .consumer(stage.options({ from: 'end', autoCommit: false }))
+          .consumer(shop.options({ from: 'end', autoCommit: false }))
           .run(never),
       )
       await sim.sleep(2_000)
       worker.crash()
-      await stage.fill(1)
-      await stage.client.admin.createPartitions('orders', 3)
-      await stage.fill(1, { partition: 2 })
-      const { done } = work(stage.member({ from: 'end' }))
+      await shop.fill(1)
+      await shop.client.admin.createPartitions('orders', 3)
+      await shop.fill(1, { partition: 2 })
+      const { done } = work(shop.member({ from: 'end' }))
       await sim.until(() => done.length >= 2)
       expect(done.toSorted()).toEqual(['orders/0@2', 'orders/2@0'])
     }),
@@ -124,11 +124,11 @@ describe('GroupConsumer: positions', () => {
 
   it(
     'from end, members get ready together -> no record after that is missed',
-    staged({ partitions: 3 }, async (stage, sim) => {
+    withShop({ partitions: 3 }, async (shop, sim) => {
       const fill = (): Promise<unknown> =>
-        Promise.all([0, 1, 2].map((partition) => stage.fill(1, { partition })))
+        Promise.all([0, 1, 2].map((partition) => shop.fill(1, { partition })))
       await fill()
-      const workers = [0, 1, 2].map(() => work(stage.member({ from: 'end' })))
+      const workers = [0, 1, 2].map(() => work(shop.member({ from: 'end' })))
       await Promise.race(workers.map(({ consumer }) => consumer.ready()))
       await fill()
       await sim.sleep(2_000)
@@ -142,9 +142,9 @@ describe('GroupConsumer: positions', () => {
 
   it(
     'seek: in onAssigned -> before the first record; back -> stored; beyond the log -> refused',
-    staged({}, async (stage) => {
-      await stage.fill(5)
-      const consumer = stage.member({ onAssigned: ([partition]) => consumer.seek(partition!, 3) })
+    withShop({}, async (shop) => {
+      await shop.fill(5)
+      const consumer = shop.member({ onAssigned: ([partition]) => consumer.seek(partition!, 3) })
       for await (const { offset } of consumer) {
         expect(offset).toBe(3)
         await consumer.commit()
@@ -155,16 +155,16 @@ describe('GroupConsumer: positions', () => {
       consumer.seek(ORDERS_0, 99)
       expect(await errorOf(consumer.commit())).toMatchObject({ code: 'OFFSET_OUT_OF_RANGE' })
       await consumer.close()
-      expect(await stage.resumesAt()).toEqual([1])
+      expect(await shop.resumesAt()).toEqual([1])
     }),
   )
 
   it(
     'commit in onRevoked -> does not pass the record in the body of the loop',
-    staged({}, async (stage, sim) => {
-      await stage.fill(3)
+    withShop({}, async (shop, sim) => {
+      await shop.fill(3)
       const stop = new AbortController()
-      const consumer = stage.member({
+      const consumer = shop.member({
         autoCommit: false,
         revokeTimeoutMs: 500,
         signal: stop.signal,
@@ -174,28 +174,28 @@ describe('GroupConsumer: positions', () => {
         if (offset === 1) stop.abort()
         await sim.sleep(2_000)
       }
-      expect(await stage.resumesAt()).toEqual([1])
+      expect(await shop.resumesAt()).toEqual([1])
     }),
   )
 
   it(
     'the internal topic lacks replicas -> commit and health say so, and the position is stored later',
-    staged({ brokers: 3 }, async (stage, sim) => {
-      const { consumer, done } = work(stage.member({ requestTimeoutMs: 10_000, problemAfterMs: 1_000 }))
+    withShop({ brokers: 3 }, async (shop, sim) => {
+      const { consumer, done } = work(shop.member({ requestTimeoutMs: 10_000, problemAfterMs: 1_000 }))
       await consumer.ready()
-      await stage.client.admin.alterConfigs({
+      await shop.client.admin.alterConfigs({
         topic: '__consumer_offsets',
         set: { 'min.insync.replicas': '3' },
       })
-      const other = ((await stage.coordinator()) % 3) + 1
+      const other = ((await shop.coordinator()) % 3) + 1
       sim.cluster.kill(other)
       await sim.sleep(2_000)
-      await stage.fill(2)
+      await shop.fill(2)
       await sim.until(() => done.length === 2)
       expect((await errorOf(consumer.commit()))?.message).toContain('min.insync.replicas')
       expect(consumer.health().stalled?.reason).toBe('coordinator')
       sim.cluster.restart(other)
-      await sim.until(() => stage.committed['orders/0'] === 2 && consumer.health().progressing)
+      await sim.until(() => shop.committed['orders/0'] === 2 && consumer.health().progressing)
     }),
   )
 })

@@ -4,34 +4,34 @@ import { promiseHooks } from 'node:v8'
 import { describe, expect, it } from 'vitest'
 import { bytes, type GroupConsumer, type HandlerContext } from '../../../src/index.ts'
 import { errorOf, never } from '../../support/promises.ts'
-import { ORDERS_0, type Stage, staged } from './stage.ts'
+import { ORDERS_0, type Shop, withShop } from '../shop.ts'
 
-type Read = (stage: Stage, onRecord: (record: { readonly offset: number }) => unknown) => unknown
+type Read = (shop: Shop, onRecord: (record: { readonly offset: number }) => unknown) => unknown
 
 const consume: Read = ({ client }, onRecord) =>
   client.topic('orders', { value: bytes() }).consume('billing', onRecord, { from: 'beginning' })
 
-const loop: Read = async (stage, onRecord) => {
-  for await (const record of stage.member()) onRecord(record)
+const loop: Read = async (shop, onRecord) => {
+  for await (const record of shop.member()) onRecord(record)
 }
 
 describe('GroupConsumer: promises per record', () => {
   // An async function returns one promise, and waiting for a promise creates another.
   it.each<[string, number, Read]>([
-    ['run', 0, (stage, onRecord) => stage.member().run(onRecord)],
-    ['run with concurrency', 0, (stage, onRecord) => stage.member().run(onRecord, { concurrency: 8 })],
+    ['run', 0, (shop, onRecord) => shop.member().run(onRecord)],
+    ['run with concurrency', 0, (shop, onRecord) => shop.member().run(onRecord, { concurrency: 8 })],
     ['consume', 0, consume],
-    ['run, async handler', 2, (stage, onRecord) => stage.member().run(async (record) => onRecord(record))],
-    ['consume, async handler', 2, (stage, onRecord) => consume(stage, async (record) => onRecord(record))],
+    ['run, async handler', 2, (shop, onRecord) => shop.member().run(async (record) => onRecord(record))],
+    ['consume, async handler', 2, (shop, onRecord) => consume(shop, async (record) => onRecord(record))],
     ['for await', 2, loop],
   ])('%s -> %i', (_, expected, read) =>
-    staged({}, async (stage, sim) => {
-      await stage.fill(201)
+    withShop({}, async (shop, sim) => {
+      await shop.fill(201)
       const countAtOffset: number[] = []
       let count = 0
       const stopCounting = promiseHooks.onInit(() => count++)
       try {
-        read(stage, () => void countAtOffset.push(count))
+        read(shop, () => void countAtOffset.push(count))
         await sim.until(() => countAtOffset.length === 201)
       } finally {
         stopCounting()
@@ -56,35 +56,35 @@ describe('GroupConsumer: a synchronous handler in the middle of a batch', () => 
     ['returns a pending thenable', () => ({ then() {} }), [0, 1, 2], 2],
     ['commits and hangs', (consumer) => consumer.commit().then(never), [0, 1, 2], 2],
   ])('%s -> it takes effect at that record', (_, act, expectedOffsets, expectedCommit) =>
-    staged({}, async (stage, sim) => {
-      await stage.fill(6)
-      const consumer = stage.member({ revokeTimeoutMs: 100 })
+    withShop({}, async (shop, sim) => {
+      await shop.fill(6)
+      const consumer = shop.member({ revokeTimeoutMs: 100 })
       const offsets: number[] = []
       errorOf(consumer.run(({ offset }) => offsets.push(offset) === 3 && act(consumer))).catch(
         expect.unreachable,
       )
       await sim.until(() => offsets.length > 0)
       await sim.sleep(2_000)
-      expect([offsets, stage.committed]).toEqual([expectedOffsets, { 'orders/0': expectedCommit }])
+      expect([offsets, shop.committed]).toEqual([expectedOffsets, { 'orders/0': expectedCommit }])
     })(),
   )
 
   it(
     'throws with concurrency -> the others do not run far ahead',
-    staged({}, async (stage) => {
-      await stage.fill(500)
+    withShop({}, async (shop) => {
+      await shop.fill(500)
       let count = 0
-      const error = await errorOf(stage.member().run(() => ++count === 3 && fail(), { concurrency: 2 }))
-      expect([error?.code, count, stage.committed]).toEqual(['HANDLER_FAILED', 3, { 'orders/0': 2 }])
+      const error = await errorOf(shop.member().run(() => ++count === 3 && fail(), { concurrency: 2 }))
+      expect([error?.code, count, shop.committed]).toEqual(['HANDLER_FAILED', 3, { 'orders/0': 2 }])
     }),
   )
 
   it(
     'succeeds in a retry -> no later record of any partition inherits the attempt',
-    staged({ partitions: 2 }, async (stage, sim) => {
-      await Promise.all([stage.fill(3), stage.fill(50, { partition: 1 })])
+    withShop({ partitions: 2 }, async (shop, sim) => {
+      await Promise.all([shop.fill(3), shop.fill(50, { partition: 1 })])
       const calls: string[] = []
-      stage
+      shop
         .member()
         .run(
           ({ partition, offset }, { attempt }) => {
@@ -94,7 +94,7 @@ describe('GroupConsumer: a synchronous handler in the middle of a batch', () => 
           { retry: { attempts: 2 } },
         )
         .catch(expect.unreachable)
-      await sim.until(() => stage.committed['orders/0'] === 3 && stage.committed['orders/1'] === 50)
+      await sim.until(() => shop.committed['orders/0'] === 3 && shop.committed['orders/1'] === 50)
       expect(calls).toEqual(['0#1', '1#1', '1#2', '2#1'])
     }),
   )
@@ -104,9 +104,9 @@ describe('GroupConsumer: a synchronous handler in the middle of a batch', () => 
     ['spread', (context) => ({ ...context })],
     ['frozen', (context) => Object.freeze(context)],
   ])('its context is %s -> each call has its own signal, and only an unfinished one aborts', (_, keep) =>
-    staged({}, async (stage, sim) => {
-      await stage.fill(3)
-      const consumer = stage.member({ revokeTimeoutMs: 100 })
+    withShop({}, async (shop, sim) => {
+      await shop.fill(3)
+      const consumer = shop.member({ revokeTimeoutMs: 100 })
       const contexts: HandlerContext[] = []
       consumer
         .run((_record, context) => contexts.push(keep(context)) === 3 && never())

@@ -1,17 +1,17 @@
 import { describe, expect, it } from 'vitest'
 import type { HandlerContext } from '../../../src/index.ts'
 import { never } from '../../support/promises.ts'
+import { withShop, work } from '../shop.ts'
 import { expectTurnAfterBlocking } from './blocking-call.ts'
-import { staged, work } from './stage.ts'
 
 describe('GroupConsumer: run', () => {
   it(
     'the signal of a handler -> its own, so listeners do not gather; asked for late, it has aborted',
-    staged({}, async (stage, sim) => {
-      await stage.fill(3)
+    withShop({}, async (shop, sim) => {
+      await shop.fill(3)
       const contexts: HandlerContext[] = []
       const { consumer } = work(
-        stage.member({ revokeTimeoutMs: 1_000 }),
+        shop.member({ revokeTimeoutMs: 1_000 }),
         (_, context) => contexts.push(context) > 1 && never(),
         { concurrency: 2 },
       )
@@ -24,15 +24,15 @@ describe('GroupConsumer: run', () => {
 
   it(
     'client.close -> a running handler can still send',
-    staged({}, async (stage, sim) => {
-      await stage.fill(3)
-      const { done, ended } = work(stage.client.consumer(stage.options()), async () => {
+    withShop({}, async (shop, sim) => {
+      await shop.fill(3)
+      const { done, ended } = work(shop.client.consumer(shop.options()), async () => {
         await sim.sleep(500)
-        await stage.client.session().send({ topic: 'refunds', value: 'v' })
+        await shop.client.session().send({ topic: 'refunds', value: 'v' })
       })
       await sim.until(() => done.length === 1)
-      await stage.client.close()
-      expect([await ended, await stage.resumesAt()]).toEqual([null, [2]])
+      await shop.client.close()
+      expect([await ended, await shop.resumesAt()]).toEqual([null, [2]])
     }),
   )
 })

@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/promises.ts'
-import { offsetsOf, staged, work } from './stage.ts'
+import { offsetsOf, withShop, work } from '../shop.ts'
 
 describe('GroupConsumer: seek with concurrency', () => {
   it.each([1, 4])(
     'concurrency %i, a seek past a record in its backoff -> its key and the commit go on',
     (concurrency) =>
-      staged({}, async (stage, sim) => {
-        await stage.fill(['a', 'b', 'a'])
-        const consumer = stage.member({
+      withShop({}, async (shop, sim) => {
+        await shop.fill(['a', 'b', 'a'])
+        const consumer = shop.member({
           onStalled: ({ record }) => consumer.seek(record!, record!.offset + 1),
         })
         const retry = { backoffMs: 3_600_000 }
@@ -16,21 +16,21 @@ describe('GroupConsumer: seek with concurrency', () => {
           concurrency,
           retry,
         })
-        await sim.until(() => stage.committed['orders/0'] === 3)
+        await sim.until(() => shop.committed['orders/0'] === 3)
         expect(new Set(offsetsOf(done))).toEqual(new Set([1, 2]))
       })(),
   )
 
   it(
     'a seek to the results of endOffsets -> skips the records that no handler has received',
-    staged({}, async (stage, sim) => {
-      await stage.fill(Array.from({ length: 50 }, () => 'k'))
+    withShop({}, async (shop, sim) => {
+      await shop.fill(Array.from({ length: 50 }, () => 'k'))
       const gate = deferred<void>()
-      const { consumer, done } = work(stage.member(), () => gate.promise, { concurrency: 4 })
+      const { consumer, done } = work(shop.member(), () => gate.promise, { concurrency: 4 })
       await sim.sleep(2_000)
       for (const end of await consumer.endOffsets()) consumer.seek(end, end.offset)
       gate.resolve()
-      await sim.until(() => stage.committed['orders/0'] === 50)
+      await sim.until(() => shop.committed['orders/0'] === 50)
       expect(offsetsOf(done)).toEqual([0])
     }),
   )

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/promises.ts'
 import type { RecordHandler } from '../../../src/index.ts'
 import { never } from '../../support/promises.ts'
-import { ORDERS_0, offsetsOf, staged, work } from './stage.ts'
+import { ORDERS_0, offsetsOf, withShop, work } from '../shop.ts'
 
 const ALTERNATING = Array.from({ length: 8 }, (_, i) => (i % 2 === 0 ? 'slow' : 'quick'))
 
@@ -10,11 +10,11 @@ describe('GroupConsumer: seek with concurrency', () => {
   it.each([5, 6, 8])(
     'the handler of offset 5 seeks to %i -> earlier records are handled once, and the commit waits',
     (target) =>
-      staged({}, async (stage, sim) => {
-        await stage.fill(ALTERNATING)
+      withShop({}, async (shop, sim) => {
+        await shop.fill(ALTERNATING)
         const gate = deferred<void>()
         let hasSought = false
-        const consumer = stage.member()
+        const consumer = shop.member()
         const handler: RecordHandler = async ({ offset }) => {
           if (offset === 0) await gate.promise
           if (offset !== 5 || hasSought) return
@@ -24,9 +24,9 @@ describe('GroupConsumer: seek with concurrency', () => {
         const { done } = work(consumer, handler, { concurrency: 4 })
         await sim.until(() => hasSought)
         await sim.sleep(1_000)
-        expect(stage.committed).toEqual({ 'orders/0': 0 })
+        expect(shop.committed).toEqual({ 'orders/0': 0 })
         gate.resolve()
-        await sim.until(() => stage.committed['orders/0'] === 8)
+        await sim.until(() => shop.committed['orders/0'] === 8)
         expect(offsetsOf(done).filter((offset) => offset % 2 === 0)).toEqual(
           target === 8 ? [0, 2, 4] : [0, 2, 4, 6],
         )
@@ -39,11 +39,11 @@ describe('GroupConsumer: seek with concurrency', () => {
   ])(
     'four handlers seek one after the other, %s -> none undoes an earlier seek',
     (_name, targetOf, expected) =>
-      staged({}, async (stage, sim) => {
-        await stage.fill(8)
+      withShop({}, async (shop, sim) => {
+        await shop.fill(8)
         const handled: number[] = []
         const gate = deferred<void>()
-        const consumer = stage.member()
+        const consumer = shop.member()
         let calls = 0
         const handler: RecordHandler = async ({ offset }) => {
           if (++calls > 4) return void handled.push(offset)
@@ -53,7 +53,7 @@ describe('GroupConsumer: seek with concurrency', () => {
         work(consumer, handler, { concurrency: 4 })
         await sim.until(() => calls === 4)
         gate.resolve()
-        await sim.until(() => stage.committed['orders/0'] === 8)
+        await sim.until(() => shop.committed['orders/0'] === 8)
         expect(handled).toEqual(expected)
       })(),
   )
@@ -62,46 +62,46 @@ describe('GroupConsumer: seek with concurrency', () => {
 describe('GroupConsumer: the advice of HANDLER_FAILED', () => {
   it(
     'earlier records wait for their key -> they are handled first, so the advice skips only the failed one',
-    staged({}, async (stage, sim) => {
-      await stage.fill(ALTERNATING)
+    withShop({}, async (shop, sim) => {
+      await shop.fill(ALTERNATING)
       const handler: RecordHandler = async ({ offset }) => {
         if (offset === 0) await sim.sleep(1_500)
         if (offset === 5) throw new Error('declined')
       }
-      const { consumer, done, ended } = work(stage.member(), handler, { concurrency: 4 })
+      const { consumer, done, ended } = work(shop.member(), handler, { concurrency: 4 })
       expect((await ended)?.message).toContain(
         'The position stays there. Fix the handler, seek to offset 6 to skip',
       )
-      expect([offsetsOf(done).toSorted((a, b) => a - b), stage.committed]).toEqual([
+      expect([offsetsOf(done).toSorted((a, b) => a - b), shop.committed]).toEqual([
         [0, 1, 2, 3, 4],
         { 'orders/0': 5 },
       ])
       consumer.seek(ORDERS_0, 6)
       const again = work(consumer, handler, { concurrency: 4 })
-      await sim.until(() => stage.committed['orders/0'] === 8)
+      await sim.until(() => shop.committed['orders/0'] === 8)
       expect(offsetsOf(again.done)).toEqual([6, 7])
     }),
   )
 
   it(
     'an earlier record fails too -> the error is about that one',
-    staged({}, async (stage, sim) => {
-      await stage.fill(ALTERNATING)
+    withShop({}, async (shop, sim) => {
+      await shop.fill(ALTERNATING)
       const handler: RecordHandler = async ({ offset }) => {
         if (offset === 0) await sim.sleep(1_500)
         if (offset === 5 || offset === 2) throw new Error('declined')
       }
-      const { ended } = work(stage.member(), handler, { concurrency: 4 })
+      const { ended } = work(shop.member(), handler, { concurrency: 4 })
       expect((await ended)?.message).toMatch(/failed at offset 2 .* stays there/)
     }),
   )
 
   it(
     'an earlier handler hangs -> the true position is named, and even a seek past the failed record skips no other',
-    staged({}, async (stage, sim) => {
-      await stage.fill(ALTERNATING)
+    withShop({}, async (shop, sim) => {
+      await shop.fill(ALTERNATING)
       const { consumer, ended } = work(
-        stage.member({ revokeTimeoutMs: 1_000 }),
+        shop.member({ revokeTimeoutMs: 1_000 }),
         ({ offset }) => (offset === 2 ? never() : offset === 5 && Promise.reject(new Error('declined'))),
         { concurrency: 4 },
       )
@@ -109,7 +109,7 @@ describe('GroupConsumer: the advice of HANDLER_FAILED', () => {
       expect(message).toContain('the position stays at offset 2. Fix the handler or set')
       consumer.seek(ORDERS_0, 6)
       const { done } = work(consumer)
-      await sim.until(() => stage.committed['orders/0'] === 8)
+      await sim.until(() => shop.committed['orders/0'] === 8)
       expect(offsetsOf(done)).toEqual([2, 3, 4, 6, 7])
     }),
   )

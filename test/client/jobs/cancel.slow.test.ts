@@ -2,7 +2,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { JobInspector } from '../../../src/broker/queues/job-inspector.ts'
 import { ShareStateClient } from '../../../src/broker/queues/share-state-client.ts'
 import { startCluster } from '../../../src/testing/index.ts'
-import { open, queue, run } from './stage.ts'
+import { open, queue, run } from './job-queue.ts'
 
 describe('cancelling a job', () => {
   it.each([false, true])(

@@ -2,7 +2,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { LeaderRole } from '../../../src/broker/partition/leader-role.ts'
 import { PermanentError } from '../../../src/index.ts'
 import { expectError } from '../../support/promises.ts'
-import { queue, run } from './stage.ts'
+import { queue, run } from './job-queue.ts'
 
 const source = { topic: 'jobs', group: queue }
 const OTHER_JOBS = 600

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { queue, run, unique } from './stage.ts'
+import { queue, run, unique } from './job-queue.ts'
 
 it.each([
   ['an immediate send', {}],

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { findErasures } from '../../../src/formats/protocol/erasure.ts'
 import { PermanentError, text, VltavaError } from '../../../src/index.ts'
 import { tap } from '../keys/scene.ts'
-import { run } from './stage.ts'
+import { run } from './job-queue.ts'
 
 type World = Parameters<Parameters<typeof run>[0]>[0]
 

@@ -1,5 +1,5 @@
 import { expect, expectTypeOf } from 'vitest'
-import { queue, run, unique } from './stage.ts'
+import { queue, run, unique } from './job-queue.ts'
 
 export const expectFreeAfter = (value: string, state: string): Promise<void> =>
   run(async ({ jobs, job, handler, reaches }) => {

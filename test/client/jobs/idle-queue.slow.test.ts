@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { PASSWORD } from '../../security/acl/ruled-cluster.ts'
 import { errorOf } from '../../support/promises.ts'
-import { open, queue, run, unique } from './stage.ts'
+import { open, queue, run, unique } from './job-queue.ts'
 
 describe('a queue without workers', () => {
   it.each(['deleted', 'started', 'purged'])(

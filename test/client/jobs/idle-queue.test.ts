@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { expectError } from '../../support/promises.ts'
-import { queue, run, unique } from './stage.ts'
+import { queue, run, unique } from './job-queue.ts'
 
 describe('a queue without workers', () => {
   it('it alone has not finished the earlier job -> the send is refused until the queue is deleted', () =>

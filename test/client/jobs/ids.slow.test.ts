@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { expectFreeAfter, expectTakenWithDelay } from './id-checks.ts'
-import { queue, run, unique } from './stage.ts'
+import { queue, run, unique } from './job-queue.ts'
 
 describe('the id of a job', () => {
   it.each([

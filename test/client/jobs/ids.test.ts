@@ -2,7 +2,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { AppendApi } from '../../../src/client/keys/append-api.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { expectFreeAfter, expectTakenWithDelay } from './id-checks.ts'
-import { queue, run, unique } from './stage.ts'
+import { queue, run, unique } from './job-queue.ts'
 
 describe('the id of a job', () => {
   it('a job that does "ok" -> its id is free for one more once it has succeeded', () =>

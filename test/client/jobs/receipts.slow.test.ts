@@ -4,7 +4,7 @@ import { findJobs } from '../../../src/formats/protocol/queue-jobs.ts'
 import { type AppendReceipt, VltavaError } from '../../../src/index.ts'
 import { expectError, never } from '../../support/promises.ts'
 import { tap } from '../keys/scene.ts'
-import { open, openWatched, queue, run, unique } from './stage.ts'
+import { open, openWatched, queue, run, unique } from './job-queue.ts'
 
 const throughJson = (receipt: AppendReceipt): AppendReceipt => JSON.parse(JSON.stringify(receipt))
 

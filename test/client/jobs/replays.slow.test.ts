@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { expectErasedWhileRunning, expectOnlyLaterJobRuns, replay, source } from './replay-stage.ts'
-import { queue, run } from './stage.ts'
+import { queue, run } from './job-queue.ts'
+import { expectErasedWhileRunning, expectOnlyLaterJobRuns, replay, source } from './replay-checks.ts'
 
 describe('a job with several replays', () => {
   it('the latest has succeeded while another is in backoff -> it is unfinished until that one is cancelled', () =>

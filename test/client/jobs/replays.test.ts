@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { expectErasedWhileRunning, expectOnlyLaterJobRuns, replay } from './replay-stage.ts'
-import { run } from './stage.ts'
+import { run } from './job-queue.ts'
+import { expectErasedWhileRunning, expectOnlyLaterJobRuns, replay } from './replay-checks.ts'
 
 describe('a job with several replays', () => {
   it('cancelled -> none of them runs', () =>

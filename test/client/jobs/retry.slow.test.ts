@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { RetryLater } from '../../../src/index.ts'
 import { never } from '../../support/promises.ts'
-import { open, openWatched, queue, run } from './stage.ts'
+import { open, openWatched, queue, run } from './job-queue.ts'
 
 describe('the retries of one job', () => {
   const busy = new Error('busy')

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { PermanentError, text } from '../../../src/index.ts'
 import { PASSWORD } from '../../security/acl/ruled-cluster.ts'
 import { expectError } from '../../support/promises.ts'
-import { open, queue, run, unique } from './stage.ts'
+import { open, queue, run, unique } from './job-queue.ts'
 
 describe('the status of a job', () => {
   it('no such job, an aborted one, or one that a reset has skipped -> unknown', () =>

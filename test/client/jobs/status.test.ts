@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { expectError } from '../../support/promises.ts'
-import { queue, run } from './stage.ts'
+import { queue, run } from './job-queue.ts'
 
 describe('the status of a job', () => {
   it.each([

@@ -3,8 +3,8 @@
 import { expect, it } from 'vitest'
 import type { Client, QueueRecord } from '../../../src/index.ts'
 import { never } from '../../support/promises.ts'
-import { type Stage, staged } from '../groups/stage.ts'
-import { Requests, textTopic, valuesOf } from '../transactions/stage.ts'
+import { Requests } from '../requests.ts'
+import { type Shop, textTopic, valuesOf, withShop } from '../shop.ts'
 
 const TOPICS = ['orders', 'refunds'] as const
 
@@ -12,7 +12,7 @@ const work = (client: Client, topic: string, handler: (job: QueueRecord<string>)
   textTopic(client, topic).work(`of-${topic}`, handler, { concurrency: 10, retry: { attempts } })
 
 /** Leaves these jobs in `orders` with one attempt. */
-async function abandon({ client, sim }: Stage, values: readonly string[]): Promise<void> {
+async function abandon({ client, sim }: Shop, values: readonly string[]): Promise<void> {
   await textTopic(client, 'orders').sendAll(values.map((value) => ({ value })))
   let started = 0
   const hang = (): Promise<never> => {
@@ -39,7 +39,7 @@ it.each([
   { brokers: 3, attempts: [2, 2], jobs: 30, poison: [1, 14, 27], crashMs: 0, jobMs: 20 },
   { brokers: 1, attempts: [3, 2], jobs: 2, poison: [0], crashMs: 25_000, jobMs: 30_000 },
 ])('Q-09: two workers of one client, %j -> only the poison becomes dead letters', (row) =>
-  staged({ brokers: row.brokers, partitions: 3 }, async ({ client }, sim) => {
+  withShop({ brokers: row.brokers, partitions: 3 }, async ({ client }, sim) => {
     const poison = row.poison.map((id) => `orders ${id}`)
     for (const topic of TOPICS)
       await textTopic(client, topic).sendAll(
@@ -72,14 +72,14 @@ it.each([
 
 it(
   'a job that never ends, and a last attempt that waits for a new job -> no deadlock',
-  staged({}, async (stage, sim) => {
-    const refunds = textTopic(stage.client, 'refunds')
+  withShop({}, async (shop, sim) => {
+    const refunds = textTopic(shop.client, 'refunds')
     const seen: string[] = []
     await refunds.send('endless')
-    work(stage.client, 'refunds', ({ value }) => seen.push(value) === 1 && never())
+    work(shop.client, 'refunds', ({ value }) => seen.push(value) === 1 && never())
     await sim.until(() => seen.length === 1)
-    await abandon(stage, ['parent'])
-    work(stage.client, 'orders', async ({ value }) => {
+    await abandon(shop, ['parent'])
+    work(shop.client, 'orders', async ({ value }) => {
       await refunds.send('child')
       await sim.until(() => seen.includes('child'))
       seen.push(value)
@@ -91,12 +91,12 @@ it(
 
 it(
   'many last attempts beside a backlog -> they alternate, and never overlap',
-  staged({}, async (stage, sim) => {
-    await abandon(stage, ['L', 'L', 'L', 'L'])
-    await stage.fill(400, { topic: 'refunds' })
+  withShop({}, async (shop, sim) => {
+    await abandon(shop, ['L', 'L', 'L', 'L'])
+    await shop.fill(400, { topic: 'refunds' })
     let events = ''
     for (const topic of TOPICS.toReversed())
-      await work(stage.client, topic, async ({ value }) => {
+      await work(shop.client, topic, async ({ value }) => {
         events += value
         await sim.sleep(200)
         events += value
@@ -108,12 +108,12 @@ it(
 
 it(
   'a worker closes during its turn -> another worker of the client gets the attempt',
-  staged({}, async (stage, sim) => {
-    await abandon(stage, ['job'])
+  withShop({}, async (shop, sim) => {
+    await abandon(shop, ['job'])
     const attempts: number[] = []
-    const first = work(stage.client, 'orders', ({ attempt }) => attempts.push(attempt) && never())
+    const first = work(shop.client, 'orders', ({ attempt }) => attempts.push(attempt) && never())
     await sim.until(() => attempts.length === 1)
-    await work(stage.client, 'orders', ({ attempt }) => attempts.push(attempt)).ready()
+    await work(shop.client, 'orders', ({ attempt }) => attempts.push(attempt)).ready()
     await first.close({ timeout: 0 })
     await sim.until(() => attempts.length === 2)
     expect(attempts).toEqual([2, 2])
@@ -122,12 +122,12 @@ it(
 
 it(
   'each write of the state takes 12 s, beside a backlog -> the last attempts still run',
-  staged({}, async (stage, sim) => {
-    await abandon(stage, ['L', 'L'])
-    await stage.fill(2_000)
+  withShop({}, async (shop, sim) => {
+    await abandon(shop, ['L', 'L'])
+    await shop.fill(2_000)
     new Requests().interceptors.set('write-share-state', (send) => sim.sleep(12_000).then(send))
     const attempts: number[] = []
-    work(stage.client, 'orders', ({ value, attempt }) =>
+    work(shop.client, 'orders', ({ value, attempt }) =>
       value === 'L' ? attempts.push(attempt) : sim.sleep(2_000),
     )
     await sim.until(() => attempts.length === 2, { timeoutMs: 200_000 })

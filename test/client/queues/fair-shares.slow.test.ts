@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { type QueueWorkerOptions, text } from '../../../src/index.ts'
-import { type Stage, staged } from '../groups/stage.ts'
+import { type Shop, withShop } from '../shop.ts'
 
 const DAILY = { rateLimit: { max: 1_000, per: '24h', burst: 20 } } as const
 
-function work({ sim }: Stage, names: readonly string[], jobMs: number, options: QueueWorkerOptions) {
+function work({ sim }: Shop, names: readonly string[], jobMs: number, options: QueueWorkerOptions) {
   const client = sim.client()
   const started: { topic: string; partition: number; key: string | null }[] = []
   const worker = client.work(
@@ -19,19 +19,19 @@ function work({ sim }: Stage, names: readonly string[], jobMs: number, options: 
   return { worker, started }
 }
 
-async function fillOrders(stage: Stage, partitions: number, count: number): Promise<void> {
-  for (let partition = 0; partition < partitions; partition++) await stage.fill(count, { partition })
+async function fillOrders(shop: Shop, partitions: number, count: number): Promise<void> {
+  for (let partition = 0; partition < partitions; partition++) await shop.fill(count, { partition })
 }
 
 describe.each([1, 3])('permits with %i brokers', (brokers) => {
   it.each<QueueWorkerOptions>([{ rateLimit: { max: 4, per: '1s' } }, { globalConcurrency: 2 }])(
     'JOB-21: %j, and a topic whose worker is busy -> the other topic gets the rest',
     (limit) =>
-      staged({ brokers, partitions: 6 }, async (stage, sim) => {
-        await fillOrders(stage, 6, 20)
-        await stage.fill(200, { topic: 'refunds' })
-        const slow = work(stage, ['orders'], 3_000, limit)
-        const quick = work(stage, ['refunds'], 20, limit)
+      withShop({ brokers, partitions: 6 }, async (shop, sim) => {
+        await fillOrders(shop, 6, 20)
+        await shop.fill(200, { topic: 'refunds' })
+        const slow = work(shop, ['orders'], 3_000, limit)
+        const quick = work(shop, ['refunds'], 20, limit)
         await sim.until(() => slow.started.length === 6)
         expect(quick.started.length).toBeGreaterThanOrEqual(35)
       })(),
@@ -42,9 +42,9 @@ describe.each([1, 3])('permits with %i brokers', (brokers) => {
     { rateLimit: { max: 2, per: '1s' } },
     { globalConcurrency: 5 },
   ])('JOB-23: %j is never reached -> every tenth job is a less urgent one', (limit) =>
-    staged({ brokers }, async (stage, sim) => {
-      for (const topic of ['refunds', 'orders']) await stage.fill(50, { topic })
-      const { started } = work(stage, ['refunds', 'orders'], 1_500, limit)
+    withShop({ brokers }, async (shop, sim) => {
+      for (const topic of ['refunds', 'orders']) await shop.fill(50, { topic })
+      const { started } = work(shop, ['refunds', 'orders'], 1_500, limit)
       await sim.until(() => started.length === 21)
       expect(started.map(({ topic }) => topic[0]).join('')).toBe('rrrrrrrrrorrrrrrrrror')
     })(),
@@ -52,9 +52,9 @@ describe.each([1, 3])('permits with %i brokers', (brokers) => {
 
   it(
     'quick jobs in one slot, far below the limit -> all partitions get turns, and a job needs no write for its permit',
-    staged({ brokers, partitions: 6 }, async (stage, sim) => {
-      await fillOrders(stage, 6, 600)
-      const { started } = work(stage, ['orders'], 1, { rateLimit: { max: 1_000, per: '1s' } })
+    withShop({ brokers, partitions: 6 }, async (shop, sim) => {
+      await fillOrders(shop, 6, 600)
+      const { started } = work(shop, ['orders'], 1, { rateLimit: { max: 1_000, per: '1s' } })
       await sim.until(() => started.length > 0)
       await sim.sleep(2_000)
       expect(started.length).toBeGreaterThan(400)
@@ -65,16 +65,16 @@ describe.each([1, 3])('permits with %i brokers', (brokers) => {
 
 it(
   'two keys have a backlog under a rate limit, and a third sends a job -> they take turns',
-  staged({}, async (stage, sim) => {
-    await stage.fill(Array.from('a'.repeat(300) + 'b'.repeat(300)), { value: new Uint8Array(2_000) })
-    const { started } = work(stage, ['orders'], 1, {
+  withShop({}, async (shop, sim) => {
+    await shop.fill(Array.from('a'.repeat(300) + 'b'.repeat(300)), { value: new Uint8Array(2_000) })
+    const { started } = work(shop, ['orders'], 1, {
       orderByKey: true,
       concurrency: 10,
       rateLimit: { max: 12, per: '1m' },
     })
     await sim.until(() => started.length === 4)
     await sim.sleep(1_000)
-    await stage.fill(['c'])
+    await shop.fill(['c'])
     await sim.until(() => started.length === 9)
     expect(
       started
@@ -88,10 +88,10 @@ it(
 it.each<QueueWorkerOptions>([{ rateLimit: { max: 2, per: '1s' } }, { globalConcurrency: 1 }])(
   'JOB-21: one slot at %j -> no partition and no priority starves',
   (limit) =>
-    staged({ partitions: 12 }, async (stage, sim) => {
-      await fillOrders(stage, 12, 30)
-      await stage.fill(50, { topic: 'refunds' })
-      const { started } = work(stage, ['orders', 'refunds'], 200, limit)
+    withShop({ partitions: 12 }, async (shop, sim) => {
+      await fillOrders(shop, 12, 30)
+      await shop.fill(50, { topic: 'refunds' })
+      const { started } = work(shop, ['orders', 'refunds'], 200, limit)
       await sim.until(() => started.length === 60)
       expect(new Set(started.map(({ topic, partition }) => `${topic} ${partition}`)).size).toBe(13)
     })(),
@@ -100,9 +100,9 @@ it.each<QueueWorkerOptions>([{ rateLimit: { max: 2, per: '1s' } }, { globalConcu
 describe('rateLimit.burst', () => {
   it(
     '1,000 a day -> the burst starts at once, and the next job after 86 s',
-    staged({ brokers: 3, partitions: 3 }, async (stage, sim) => {
-      await fillOrders(stage, 3, 20)
-      const { started } = work(stage, ['orders'], 10, { ...DAILY, concurrency: 4 })
+    withShop({ brokers: 3, partitions: 3 }, async (shop, sim) => {
+      await fillOrders(shop, 3, 20)
+      const { started } = work(shop, ['orders'], 10, { ...DAILY, concurrency: 4 })
       const counts: number[] = []
       for (const ms of [10_000, 70_000, 15_000]) counts.push(await sim.sleep(ms).then(() => started.length))
       expect(counts).toEqual([20, 20, 21])
@@ -111,9 +111,9 @@ describe('rateLimit.burst', () => {
 
   it(
     'a pinned burst -> it overrides the worker, which is reported',
-    staged({}, async (stage) => {
-      const { queues } = stage.client.admin
-      await work(stage, ['orders'], 10, DAILY).worker.ready()
+    withShop({}, async (shop) => {
+      const { queues } = shop.client.admin
+      await work(shop, ['orders'], 10, DAILY).worker.ready()
       await queues.pin('billing', { rateLimit: { ...DAILY.rateLimit, burst: 5 } })
       const { topics, conflicts } = await queues.describe('billing')
       expect(topics[0]!.policy.rateLimit).toEqual({ max: 1_000, perMs: 86_400_000, burst: 5 })
@@ -126,7 +126,7 @@ describe('setConcurrency', () => {
   it.each([1, 3])(
     '%i brokers, raised and lowered -> running jobs finish, and no job loses an attempt',
     (brokers) =>
-      staged({ brokers, partitions: brokers }, async (stage, sim) => {
+      withShop({ brokers, partitions: brokers }, async (shop, sim) => {
         const running: (() => void)[] = []
         const outcomes = new Set<string>()
         const worker = sim
@@ -148,7 +148,7 @@ describe('setConcurrency', () => {
         await worker.ready()
         expect(await runningAfter(0)).toBe(0)
         worker.setConcurrency(2)
-        await stage.fill(20)
+        await shop.fill(20)
         expect(await runningAfter(0)).toBe(2)
         worker.setConcurrency(5)
         expect([worker.concurrency, await runningAfter(0)]).toEqual([5, 5])
@@ -160,8 +160,8 @@ describe('setConcurrency', () => {
 
   it(
     'lowered by the first handler of a batch -> the others do not start',
-    staged({}, async (stage, sim) => {
-      await stage.fill(5)
+    withShop({}, async (shop, sim) => {
+      await shop.fill(5)
       let startedCount = 0
       const worker = sim
         .client()
@@ -182,8 +182,8 @@ describe('setConcurrency', () => {
 
   it(
     'an invalid number, or a closed worker -> throws',
-    staged({}, async (stage) => {
-      const { worker } = work(stage, ['orders'], 1, { concurrency: 3 })
+    withShop({}, async (shop) => {
+      const { worker } = work(shop, ['orders'], 1, { concurrency: 3 })
       for (const value of [0, 1.5, 10_001, '2', undefined, null])
         expect(() => worker.setConcurrency(value as number)).toThrow(/concurrency.*pause/)
       await worker.close()

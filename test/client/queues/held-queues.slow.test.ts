@@ -8,11 +8,11 @@ import { type QueueWorkerOptions, text } from '../../../src/index.ts'
 import { QUEUE_PAUSED_CONFIG } from '../../../src/model/queues/queue-policy.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { never } from '../../support/promises.ts'
-import { type Stage, staged } from '../groups/stage.ts'
+import { type Shop, withShop } from '../shop.ts'
 
 const oneKey = (count: number) => Array<string>(count).fill('ada')
 
-function work({ sim }: Stage, names: readonly string[], handler: () => unknown, options: QueueWorkerOptions) {
+function work({ sim }: Shop, names: readonly string[], handler: () => unknown, options: QueueWorkerOptions) {
   const client = sim.client()
   const topics = names.map((name) => client.topic(name, { value: text() }))
   return client.work(topics, 'billing', handler, { shutdownTimeout: 0, ...options })
@@ -25,16 +25,16 @@ describe.each([[['orders']], [['refunds', 'orders']]])('a worker of %j', (names)
     ['the concurrency limit', { globalConcurrency: 1 }],
     ['the rate limit', { rateLimit: { max: 1, per: '1h' } }],
   ])('jobs wait for %s -> its fetches stay parked, and it reports no stall', (cause, options) =>
-    staged({}, async (stage, sim) => {
+    withShop({}, async (shop, sim) => {
       const isPaused = cause === 'a pause'
       if (isPaused)
-        await stage.client.admin.groups.alterConfigs({
+        await shop.client.admin.groups.alterConfigs({
           group: 'billing',
           set: { [QUEUE_PAUSED_CONFIG]: 'true' },
         })
-      await stage.fill(oneKey(200))
+      await shop.fill(oneKey(200))
       const onStalled = vi.fn()
-      const worker = work(stage, names, never, { concurrency: 5, onStalled, ...options })
+      const worker = work(shop, names, never, { concurrency: 5, onStalled, ...options })
       await sim.sleep(3_000)
       const fetch = vi.spyOn(MemberSession.prototype, 'fetch')
       onTestFinished(() => fetch.mockRestore())
@@ -52,11 +52,11 @@ it.each<[QueueWorkerOptions, boolean]>([
   [{ orderByKey: true }, false],
   [{ globalConcurrency: 1 }, false],
 ])('%j -> the write of an accept may wait: %s', (options, mayWait) =>
-  staged({}, async (stage) => {
+  withShop({}, async (shop) => {
     const delayed = vi.spyOn(ShareStateWriter.prototype, 'whenStoredLater')
     onTestFinished(() => delayed.mockRestore())
-    await stage.fill(oneKey(5))
-    await work(stage, ['orders'], () => {}, { limit: 5, ...options }).done
+    await shop.fill(oneKey(5))
+    await work(shop, ['orders'], () => {}, { limit: 5, ...options }).done
     expect(delayed.mock.calls.length > 0).toBe(mayWait)
   })(),
 )

@@ -3,8 +3,8 @@ import { type Client, json, PermanentError, type QueueWorkerOptions, text } from
 import { simulate } from '../../../src/testing/index.ts'
 import { PASSWORD } from '../../security/acl/ruled-cluster.ts'
 import { errorOf } from '../../support/promises.ts'
-import { logOfWarnings, type Stage, staged } from '../groups/stage.ts'
 import { makeHarness, watch } from '../harness.ts'
+import { logOfWarnings, type Shop, withShop } from '../shop.ts'
 import { scriptedQueue } from './scripted-queue.ts'
 
 const topicsOf = (client: Client, names: readonly string[]) =>
@@ -12,7 +12,7 @@ const topicsOf = (client: Client, names: readonly string[]) =>
 const countOf = (started: readonly string[], topic: string) => started.filter((one) => one === topic).length
 
 /** Returns the topics of the jobs in the order of their start. `refunds` is the urgent topic. */
-function work({ sim }: Stage, jobMs: number, options: QueueWorkerOptions, names = ['refunds', 'orders']) {
+function work({ sim }: Shop, jobMs: number, options: QueueWorkerOptions, names = ['refunds', 'orders']) {
   const client = sim.client()
   const started: string[] = []
   const handler = ({ topic }: { topic: string }) => sim.sleep(jobMs * (1 + (started.push(topic) % 7) / 7))
@@ -29,17 +29,17 @@ describe.each([
   it.each([4_000, 8_000])(
     'JOB-23: urgent jobs arrive during jobs of %i ms -> they get the next free slots',
     (jobMs) =>
-      staged({ brokers, partitions: brokers }, async (stage, sim) => {
+      withShop({ brokers, partitions: brokers }, async (shop, sim) => {
         const leadersOf = async (name: string) =>
-          (await stage.client.admin.describeTopic(name)).partitions.map(({ leader }) => leader)
+          (await shop.client.admin.describeTopic(name)).partitions.map(({ leader }) => leader)
         const [busyLeader] = await leadersOf('orders')
         const partition =
           brokers === 1 ? 0 : (await leadersOf('refunds')).findIndex((one) => one !== busyLeader)
-        await stage.fill(50)
-        const started = work(stage, jobMs, { concurrency })
+        await shop.fill(50)
+        const started = work(shop, jobMs, { concurrency })
         await sim.until(() => started.length === concurrency)
         await sim.sleep(jobMs * 0.8)
-        await stage.fill(2, { topic: 'refunds', partition })
+        await shop.fill(2, { topic: 'refunds', partition })
         await sim.until(() => started.length >= concurrency + 3)
         expect(started.slice(concurrency, concurrency + 3)).toEqual(['refunds', 'refunds', 'orders'])
       })(),
@@ -47,11 +47,11 @@ describe.each([
 
   it(
     'JOB-23: a backlog in three topics -> the first starts, and the others share a tenth',
-    staged({ brokers }, async (stage, sim) => {
+    withShop({ brokers }, async (shop, sim) => {
       const names = ['refunds', 'orders', 'reports']
-      await stage.client.admin.createTopic({ name: 'reports' })
-      for (const topic of names) await stage.fill(200, { topic })
-      const started = work(stage, 30, { concurrency }, names)
+      await shop.client.admin.createTopic({ name: 'reports' })
+      for (const topic of names) await shop.fill(200, { topic })
+      const started = work(shop, 30, { concurrency }, names)
       await sim.until(() => started.length >= 200)
       expect(countOf(started.slice(0, 9), 'refunds')).toBe(9)
       for (const topic of names.slice(1)) expect(countOf(started.slice(0, 200), topic)).toBeOneOf([9, 10, 11])
@@ -67,10 +67,10 @@ it.each<QueueWorkerOptions>([
 ])(
   'JOB-23: %j leaves slots free -> the urgent topic gets most of the limit, and the other its part',
   (limit) =>
-    staged({ brokers: 3, partitions: 3 }, async (stage, sim) => {
-      await stage.fill(200, { topic: 'refunds' })
-      for (const partition of [0, 1, 2]) await stage.fill(100, { partition })
-      const started = work(stage, 50, { concurrency: 50, ...limit })
+    withShop({ brokers: 3, partitions: 3 }, async (shop, sim) => {
+      await shop.fill(200, { topic: 'refunds' })
+      for (const partition of [0, 1, 2]) await shop.fill(100, { partition })
+      const started = work(shop, 50, { concurrency: 50, ...limit })
       await sim.until(() => started.length >= 130)
       const count = countOf(started.slice(30, 130), 'orders')
       expect(count).toBeGreaterThanOrEqual(5)
@@ -81,7 +81,7 @@ it.each<QueueWorkerOptions>([
 describe('client.work()', () => {
   it(
     'failures and replays -> each topic has its own codec, dead letters and retry topic, and no conflict with a worker of one topic',
-    staged({}, async ({ client: { admin, deadLetters } }, sim) => {
+    withShop({}, async ({ client: { admin, deadLetters } }, sim) => {
       const warnings: string[] = []
       const client = sim.client({ log: logOfWarnings((event) => warnings.push(event)) })
       const refunds = client.topic('refunds', { value: text() })

@@ -1,8 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { RetryLater } from '../../../src/index.ts'
 import { errorOf } from '../../support/promises.ts'
-import { staged } from '../groups/stage.ts'
-import { ordersOf } from '../typed/stage.ts'
+import { ordersOf, withShop } from '../shop.ts'
 import { scriptedQueue } from './scripted-queue.ts'
 
 describe('RetryLater', () => {
@@ -48,11 +47,11 @@ describe('RetryLater', () => {
 
   it(
     'on the only attempt -> the job comes back after each delay, as the same attempt',
-    staged({}, async (stage, sim) => {
+    withShop({}, async (shop, sim) => {
       const runs: string[] = []
       let lastMs: number | undefined
-      await ordersOf(stage).send({ id: 0 })
-      await ordersOf(stage).work(
+      await ordersOf(shop).send({ id: 0 })
+      await ordersOf(shop).work(
         'billing',
         ({ attempt }) => {
           const nowMs = sim.clock.monotonicMs()
@@ -68,9 +67,9 @@ describe('RetryLater', () => {
 
   it(
     'in a consumer group -> an ordinary error that says so',
-    staged({}, async (stage) => {
-      await ordersOf(stage).send({ id: 0 })
-      const { done } = ordersOf(stage).consume('billing', () => Promise.reject(new RetryLater('3s')), {
+    withShop({}, async (shop) => {
+      await ordersOf(shop).send({ id: 0 })
+      const { done } = ordersOf(shop).consume('billing', () => Promise.reject(new RetryLater('3s')), {
         from: 'beginning',
       })
       expect((await errorOf(done))?.message).toMatch(/Only work\(\) honors it/)

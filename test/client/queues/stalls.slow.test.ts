@@ -3,12 +3,12 @@ import { expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/promises.ts'
 import { formatQueue } from '../../../src/cli/queue.ts'
 import { type Stall, VltavaError } from '../../../src/index.ts'
-import { logOfWarnings, type Stage } from '../groups/stage.ts'
-import { Requests, textTopic, withTransactions } from '../transactions/stage.ts'
+import { Requests } from '../requests.ts'
+import { logOfWarnings, type Shop, textTopic, withTransactions } from '../shop.ts'
 import { scriptedQueue } from './scripted-queue.ts'
 
 /** Injects a fault that lasts until `ended` resolves. */
-type Fault = (stage: Stage, ended: Promise<void>) => Promise<unknown>
+type Fault = (shop: Shop, ended: Promise<void>) => Promise<unknown>
 
 const requestFault =
   (name: string, how: 'fails' | 'hangs'): Fault =>
@@ -28,13 +28,13 @@ const openTransaction: Fault = ({ client }, ended) =>
     timeoutMs: 300_000,
   })
 
-const allLocksHeld: Fault = async (stage, ended) => {
-  await stage.client.admin.groups.alterConfigs({
+const allLocksHeld: Fault = async (shop, ended) => {
+  await shop.client.admin.groups.alterConfigs({
     group: 'billing',
     set: { 'share.partition.max.record.locks': '100' },
   })
-  await stage.fill(100)
-  textTopic(stage.client, 'orders').work('billing', () => ended, { concurrency: 100 })
+  await shop.fill(100)
+  textTopic(shop.client, 'orders').work('billing', () => ended, { concurrency: 100 })
 }
 
 it.each<[string, Fault, RegExp, RegExp, string]>([
@@ -71,13 +71,13 @@ it.each<[string, Fault, RegExp, RegExp, string]>([
 ])(
   'records wait because of %s -> every view says so, until it ends',
   (_, fault, inWorker, inDescription, code) =>
-    withTransactions({}, async (stage, sim) => {
-      const { admin } = stage.client
+    withTransactions({}, async (shop, sim) => {
+      const { admin } = shop.client
       const describe = async (): Promise<string> => formatQueue(await admin.queues.describe('billing'))
       const ended = deferred<void>()
-      const faulty = fault(stage, ended.promise)
+      const faulty = fault(shop, ended.promise)
       await sim.sleep(3_000)
-      await stage.fill(1)
+      await shop.fill(1)
       const logged: unknown[] = []
       const stalls: Stall[] = []
       const log = logOfWarnings((event, { detail }) => event === 'queue-stalled' && logged.push(detail))
@@ -122,15 +122,15 @@ it('a broker has records, and sends none -> stalled until one arrives', async ()
 })
 
 it.each(['idle', 'busy', 'paused'])('a worker that is %s -> not stalled', (state) =>
-  withTransactions({ brokers: 2, partitions: 2 }, async (stage, sim) => {
-    const worker = textTopic(stage.client, 'orders').work('billing', () => sim.sleep(15_000))
+  withTransactions({ brokers: 2, partitions: 2 }, async (shop, sim) => {
+    const worker = textTopic(shop.client, 'orders').work('billing', () => sim.sleep(15_000))
     if (state === 'paused') worker.pause()
     await worker.ready()
-    if (state !== 'idle') for (const partition of [0, 1]) await stage.fill(5, { partition })
+    if (state !== 'idle') for (const partition of [0, 1]) await shop.fill(5, { partition })
     for (let i = 0; i < 12; i++) {
       await sim.sleep(3_000)
       expect(worker.health().stalled).toBeNull()
-      expect(formatQueue(await stage.client.admin.queues.describe('billing'))).not.toContain(
+      expect(formatQueue(await shop.client.admin.queues.describe('billing'))).not.toContain(
         'does not deliver',
       )
     }

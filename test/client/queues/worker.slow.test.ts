@@ -13,8 +13,7 @@ import {
 import { type Simulation, type SimulationProcess, simulate } from '../../../src/testing/index.ts'
 import { PASSWORD } from '../../security/acl/ruled-cluster.ts'
 import { errorOf, never } from '../../support/promises.ts'
-import { staged } from '../groups/stage.ts'
-import { ordersOf, withIds } from '../typed/stage.ts'
+import { ordersOf, withIds, withShop } from '../shop.ts'
 
 const BILLING = { topic: 'orders', group: 'billing' } as const
 
@@ -49,10 +48,10 @@ async function deadLetters(client: Client, sim: Simulation, count: number) {
 describe('topic.work()', () => {
   it(
     'retries, permanent failures and undecodable records -> each is accepted or a dead letter, which a replay brings back',
-    staged({}, async (stage, sim) => {
-      const { client } = stage
-      await ordersOf(stage).sendAll(withIds(0, 1, 2, 3))
-      await stage.producer.send({ topic: 'orders', value: 'not JSON' })
+    withShop({}, async (shop, sim) => {
+      const { client } = shop
+      await ordersOf(shop).sendAll(withIds(0, 1, 2, 3))
+      await shop.producer.send({ topic: 'orders', value: 'not JSON' })
       const attemptsAtMs: number[] = []
       const [failures, replayed]: [string[], string[]] = [[], []]
       const { worker, accepted } = work(
@@ -98,8 +97,8 @@ describe('topic.work()', () => {
 
   it(
     'group configs -> apply to the options that nobody has stated, and a worker without options changes none',
-    staged({}, async (stage, sim) => {
-      const { client } = stage
+    withShop({}, async (shop, sim) => {
+      const { client } = shop
       const set = { 'share.delivery.count.limit': '2', 'share.record.lock.duration.ms': '20000' }
       await client.admin.groups.alterConfigs({ group: 'billing', set })
       const options = { lockDuration: '5s', retry: { backoff: 0 }, deadLetter: false } as const
@@ -110,7 +109,7 @@ describe('topic.work()', () => {
       work(client, () => Promise.reject(new Error('down')), {
         onError: (_, { action }) => actions.push(action),
       })
-      await ordersOf(stage).send({ id: 0 })
+      await ordersOf(shop).send({ id: 0 })
       await sim.sleep(3_000)
       expect(actions).toEqual(['retry', 'discard'])
       expect((await client.admin.listTopics()).map(({ name }) => name)).toEqual(['orders', 'refunds'])
@@ -119,7 +118,7 @@ describe('topic.work()', () => {
 
   it(
     'JOB-20: a worker of several topics leaves its options out -> each topic keeps its own, until one is stated',
-    staged({}, async ({ client }) => {
+    withShop({}, async ({ client }) => {
       const [orders, refunds] = [
         client.topic('orders', { value: text() }),
         client.topic('refunds', { value: text() }),
@@ -151,16 +150,16 @@ describe('topic.work()', () => {
     [undefined, [1, 3]],
     ['read_uncommitted', [0, 1, 3]],
   ] as const)('isolation %s -> decides about aborted records', (isolation, expected) =>
-    staged({}, async (stage, sim) => {
-      const orders = ordersOf(stage)
+    withShop({}, async (shop, sim) => {
+      const orders = ordersOf(shop)
       await errorOf(
-        stage.client.transaction((tx) =>
+        shop.client.transaction((tx) =>
           orders.send({ id: 0 }, { tx }).then(() => Promise.reject(new Error('abort'))),
         ),
       )
-      await stage.client.transaction((tx) => orders.send({ id: 1 }, { tx }))
+      await shop.client.transaction((tx) => orders.send({ id: 1 }, { tx }))
       await orders.send({ id: 3 })
-      const { accepted } = work(stage.client, () => {}, { isolation })
+      const { accepted } = work(shop.client, () => {}, { isolation })
       await sim.until(() => accepted.includes(3))
       expect(accepted).toEqual(expected)
     })(),
@@ -168,15 +167,15 @@ describe('topic.work()', () => {
 
   it(
     "Q-20: from 'end' with several leaders -> skips earlier records, and misses none after ready()",
-    staged({ brokers: 3, partitions: 3 }, async (stage, sim) => {
-      const send = (id: number) => ordersOf(stage).send({ id }, { partition: id % 3 })
+    withShop({ brokers: 3, partitions: 3 }, async (shop, sim) => {
+      const send = (id: number) => ordersOf(shop).send({ id }, { partition: id % 3 })
       await Promise.all(ids(3).map(send))
-      const first = work(stage.client, () => {}, { from: 'end' }).worker
+      const first = work(shop.client, () => {}, { from: 'end' }).worker
       first.pause()
       await first.ready()
       await Promise.all(ids(3, 3).map(send))
       await first.close()
-      const { accepted } = work(stage.client, () => {}, { from: 'end' })
+      const { accepted } = work(shop.client, () => {}, { from: 'end' })
       await sim.sleep(3_000)
       expect(sorted(accepted)).toEqual([3, 4, 5])
     }),
@@ -184,7 +183,7 @@ describe('topic.work()', () => {
 
   it(
     'compressed batches and large records -> arrive intact, with keys and headers',
-    staged({}, async ({ client }, sim) => {
+    withShop({}, async ({ client }, sim) => {
       await client.admin.alterConfigs({ topic: 'orders', set: { 'max.message.bytes': String(8 << 20) } })
       const sent: string[] = []
       for (const compression of ['gzip', 'snappy', 'lz4', 'none'] as const) {
@@ -214,7 +213,7 @@ describe('topic.work()', () => {
 
   it(
     'more workers than partitions -> all are busy, none above its concurrency, and each record runs once',
-    staged({ brokers: 3 }, async (stage, sim) => {
+    withShop({ brokers: 3 }, async (shop, sim) => {
       const accepted: number[] = []
       const peaks = ids(8).map(() => 0)
       const workers = peaks.map((_, i) => {
@@ -227,7 +226,7 @@ describe('topic.work()', () => {
         return work(sim.client(), handler, { concurrency: 2, accepted }).worker
       })
       await Promise.all(workers.map((worker) => worker.ready()))
-      await ordersOf(stage).sendAll(withIds(...ids(80)))
+      await ordersOf(shop).sendAll(withIds(...ids(80)))
       // Five rounds of 16 handlers are the ideal.
       await sim.until(() => accepted.length === 80, { timeoutMs: 5_900 })
       expect([sorted(accepted), peaks]).toEqual([ids(80), peaks.map(() => 2)])
@@ -236,8 +235,8 @@ describe('topic.work()', () => {
 
   it(
     'added partitions, a killed leader and a re-created topic -> the worker follows',
-    staged({ brokers: 3 }, async (stage, sim) => {
-      const { admin } = stage.client
+    withShop({ brokers: 3 }, async (shop, sim) => {
+      const { admin } = shop.client
       const seen = new Set<number>()
       const { worker } = work(sim.client(), ({ value }) => seen.add(value.id), { concurrency: 4 })
       const deliver = async (id: number, partition: number): Promise<void> => {
@@ -265,10 +264,10 @@ describe('topic.work()', () => {
 
   it(
     'Q-03: a worker is cut off for longer than its lock -> its signal aborts, and its late error does not touch the next delivery',
-    staged({}, async (stage, sim) => {
+    withShop({}, async (shop, sim) => {
       const events: string[] = []
       const options = { lockDuration: '2s', retry: { attempts: 2 } } as const
-      await ordersOf(stage).send({ id: 0 })
+      await ordersOf(shop).send({ id: 0 })
       sim.process('first', async (process) => {
         const handler = async ({ signal }: QueueRecord<unknown>): Promise<void> => {
           signal.addEventListener('abort', () => events.push(`first aborts: ${signal.reason.code}`))
@@ -285,7 +284,7 @@ describe('topic.work()', () => {
         sim.cluster.heal()
         await sim.sleep(10_000)
       }
-      const { accepted } = work(stage.client, handler, options)
+      const { accepted } = work(shop.client, handler, options)
       sim.cluster.partition(['first'], [1])
       await sim.until(() => accepted.length === 1)
       expect(events.sort()).toEqual([
@@ -294,14 +293,14 @@ describe('topic.work()', () => {
         'first throws',
         'second starts attempt 2',
       ])
-      expect((await stage.client.deadLetters.list(BILLING)).letters).toEqual([])
+      expect((await shop.client.deadLetters.list(BILLING)).letters).toEqual([])
     }),
   )
 
   it(
     'Q-09: one record of 500 kills its worker -> one dead letter, and 499 are processed',
-    staged({}, async (stage, sim) => {
-      await ordersOf(stage).sendAll(withIds(...ids(500)))
+    withShop({}, async (shop, sim) => {
+      await ordersOf(shop).sendAll(withIds(...ids(500)))
       const processed = new Set<number>()
       const process = sim.process(
         'worker',
@@ -317,17 +316,17 @@ describe('topic.work()', () => {
         },
         { onError: 'restart' },
       )
-      await deadLetters(stage.client, sim, 1)
+      await deadLetters(shop.client, sim, 1)
       await sim.until(() => processed.size === 499)
-      expect(await deadLetters(stage.client, sim, 1)).toMatchObject([{ offset: 123, attempts: 5 }])
+      expect(await deadLetters(shop.client, sim, 1)).toMatchObject([{ offset: 123, attempts: 5 }])
       expect(process.runs).toBe(6)
     }),
   )
 
   it(
     'Q-10: six restarts and ten seconds of failing handlers, with the defaults -> no dead letter',
-    staged({}, async (stage, sim) => {
-      await ordersOf(stage).sendAll(withIds(...ids(20)))
+    withShop({}, async (shop, sim) => {
+      await ordersOf(shop).sendAll(withIds(...ids(20)))
       const attempts = new Set<number>()
       for (let restart = 0; restart < 6; restart++) {
         let running = 0
@@ -336,7 +335,7 @@ describe('topic.work()', () => {
           attempts.add(attempt)
           return never()
         }
-        const { worker } = work(stage.client, hang, { concurrency: 8 })
+        const { worker } = work(shop.client, hang, { concurrency: 8 })
         await sim.until(() => running === 8)
         await worker.close()
       }
@@ -345,17 +344,17 @@ describe('topic.work()', () => {
       const handler = (): void => {
         if (sim.clock.monotonicMs() < recoversAtMs) throw new Error('down')
       }
-      const { accepted } = work(stage.client, handler, { concurrency: 8 })
+      const { accepted } = work(shop.client, handler, { concurrency: 8 })
       await sim.until(() => accepted.length === 20)
-      expect((await stage.client.deadLetters.list(BILLING)).letters).toEqual([])
+      expect((await shop.client.deadLetters.list(BILLING)).letters).toEqual([])
     }),
   )
 
   it(
     'the name of a consumer group -> INCONSISTENT_GROUP_PROTOCOL',
-    staged({}, async (stage) => {
-      await stage.member().ready()
-      expect(await errorOf(work(stage.client, () => {}).worker.done)).toMatchObject({
+    withShop({}, async (shop) => {
+      await shop.member().ready()
+      expect(await errorOf(work(shop.client, () => {}).worker.done)).toMatchObject({
         code: 'INCONSISTENT_GROUP_PROTOCOL',
       })
     }),

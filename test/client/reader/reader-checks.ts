@@ -2,7 +2,7 @@ import { expect } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import { append } from '../consumer/reading.ts'
 import { numbers, watch } from '../harness.ts'
-import { type ReaderHarness, withOrders } from './reader-harness.ts'
+import { type ReaderHarness, withOrders } from './reading.ts'
 
 export async function expectCleanClose({ subject, clock, cluster }: ReaderHarness): Promise<void> {
   const closed = watch(subject.close())

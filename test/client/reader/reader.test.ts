@@ -9,7 +9,7 @@ import { append, fetchBodies } from '../consumer/reading.ts'
 import { FakePartition, never } from '../fake-cluster.ts'
 import { watch } from '../harness.ts'
 import { expectCleanClose, runFaults } from './reader-checks.ts'
-import { type ReaderHarness, withOrders } from './reader-harness.ts'
+import { type ReaderHarness, withOrders } from './reading.ts'
 
 describe.each(['reader', 'client'] as const)('records() of a %s', (kind) => {
   it.each([

@@ -3,12 +3,12 @@ import { partitionForKey } from '../../../src/formats/record/key-partition.ts'
 import { type Client, type Codec, text } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 import { errorOf, toArray } from '../../support/promises.ts'
-import { staged, textOf } from '../groups/stage.ts'
-import { loseResponse, Requests, refund, textTopic, valuesOf } from '../transactions/stage.ts'
+import { loseResponse, Requests } from '../requests.ts'
+import { refund, textOf, textTopic, valuesOf, withShop } from '../shop.ts'
 
 const SETTINGS = { 'transaction.state.log.num.partitions': 1, 'timer.topic.num.partitions': 2 }
-const withTimers: typeof staged = (options, scenario) =>
-  staged({ ...options, settings: { ...SETTINGS, ...options.settings } }, scenario)
+const withTimers: typeof withShop = (options, scenario) =>
+  withShop({ ...options, settings: { ...SETTINGS, ...options.settings } }, scenario)
 
 const published = async (client: Client, topic = 'refunds'): Promise<string[]> =>
   (await valuesOf(client, topic)).sort()

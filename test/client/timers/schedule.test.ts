@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { text } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 import { toArray } from '../../support/promises.ts'
-import { staged } from '../groups/stage.ts'
+import { withShop } from '../shop.ts'
 
 const settings = { 'transaction.state.log.num.partitions': 1, 'timer.topic.num.partitions': 2 }
 const error = (code: string, part: string) => ({
@@ -13,7 +13,7 @@ const error = (code: string, part: string) => ({
 
 describe('topic.schedule', () => {
   it('with a key and headers, replaced and cancelled -> listed, and published with them until then', () =>
-    staged({ settings, partitions: 3 }, async ({ client }, sim) => {
+    withShop({ settings, partitions: 3 }, async ({ client }, sim) => {
       const topic = client.topic('refunds', { value: text(), tombstones: true })
       const options = { every: '10s', skipIfLate: '1m', key: 'ada', headers: { source: 'web' } } as const
       await topic.send('plain', { delay: '1h', timerId: 'plain' })
@@ -40,7 +40,7 @@ describe('topic.schedule', () => {
     }))
 
   it('JOB-11: 29 February, in transactions -> stored only with the commit', () =>
-    staged({ settings }, async ({ client }) => {
+    withShop({ settings }, async ({ client }) => {
       const topic = client.topic('refunds', { value: text() })
       const cron = '0 0 29 2 *'
       await client.transaction((tx) => topic.schedule('kept', 'v', { cron, tx }))
@@ -56,7 +56,7 @@ describe('topic.schedule', () => {
     }))
 
   it('bad input beside a good schedule -> each gets its own error, and only the good one is stored', () =>
-    staged({ settings }, async ({ client }) => {
+    withShop({ settings }, async ({ client }) => {
       const topic = client.topic('refunds', { value: text() })
       const cases = [
         [undefined, 'INVALID_ARGUMENT', 'schedule'],

@@ -2,7 +2,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { deferred } from '../../../src/base/async/promises.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 import { errorOf } from '../../support/promises.ts'
-import { refund, textTopic, valuesOf } from './stage.ts'
+import { refund, textTopic, valuesOf } from '../shop.ts'
 
 it('ACLs: a worker lacks one for its id prefix or its output -> it stops; it has both -> it commits', async () => {
   const settings = {

@@ -9,16 +9,9 @@ import {
 import { simulate } from '../../../src/testing/index.ts'
 import { errorOf, never } from '../../support/promises.ts'
 import { sweepSeeds } from '../../support/sweeps.ts'
-import { committedBy, copyOffset, offsetsBelow, start } from './exactly-once-stage.ts'
-import {
-  loseRequest,
-  loseResponse,
-  Requests,
-  refund,
-  textTopic,
-  valuesOf,
-  withTransactions,
-} from './stage.ts'
+import { loseRequest, loseResponse, Requests } from '../requests.ts'
+import { refund, textTopic, valuesOf, withTransactions } from '../shop.ts'
+import { committedBy, copyOffset, offsetsBelow, start } from './exactly-once-worker.ts'
 
 const BILLING = { topic: 'orders', group: 'billing' } as const
 const DEAD_LETTERS = 'dlq.orders.billing'
@@ -26,16 +19,16 @@ const DEAD_LETTERS = 'dlq.orders.billing'
 describe('attempts', () => {
   it(
     'many records, a pause and a close -> few transactions, no plain commit, and no request while idle',
-    withTransactions({}, async (stage, sim) => {
+    withTransactions({}, async (shop, sim) => {
       const { names, interceptors } = new Requests()
       const transactions: unknown[] = []
       interceptors.set('commit-positions', (send, { transaction }) =>
         send().finally(() => transactions.push(transaction)),
       )
-      await stage.fill(200)
+      await shop.fill(200)
       let handled = 0
-      const worker = start(stage.client, async ({ offset, tx }) => {
-        const receipt = await textTopic(stage.client, 'refunds').send(String(offset), { tx })
+      const worker = start(shop.client, async ({ offset, tx }) => {
+        const receipt = await textTopic(shop.client, 'refunds').send(String(offset), { tx })
         expectTypeOf(receipt).toBeVoid()
         expect(receipt).toBeUndefined()
         if (++handled === 100) worker.pause()
@@ -47,7 +40,7 @@ describe('attempts', () => {
       worker.resume()
       await sim.until(() => handled === 200)
       await worker.close()
-      expect([await valuesOf(stage.client), await stage.resumesAt()]).toEqual([offsetsBelow(200), [200]])
+      expect([await valuesOf(shop.client), await shop.resumesAt()]).toEqual([offsetsBelow(200), [200]])
       expect(transactions.length).toBeLessThan(5)
       expect(transactions).not.toContain(null)
     }),
@@ -55,8 +48,8 @@ describe('attempts', () => {
 
   it(
     'output that cannot be stored is not awaited -> only its record fails, and becomes a dead letter',
-    withTransactions({}, async (stage, sim) => {
-      await textTopic(stage.client, 'compacted').create({ compact: true })
+    withTransactions({}, async (shop, sim) => {
+      await textTopic(shop.client, 'compacted').create({ compact: true })
       const bad: readonly [string, ProducerRecord][] = [
         ['UNKNOWN_TOPIC_OR_PARTITION', { topic: 'missing', value: '' }],
         ['UNKNOWN_TOPIC_OR_PARTITION', refund('', 9)],
@@ -67,31 +60,28 @@ describe('attempts', () => {
         ['INVALID_ARGUMENT', { ...refund(''), timestampMs: -5 }],
         ['INVALID_TOKEN', { ...refund(''), dependsOn: 'nonsense' }],
       ]
-      await stage.fill(bad.length + 1)
+      await shop.fill(bad.length + 1)
       const codes: string[] = []
       const worker = start(
-        stage.client,
+        shop.client,
         (record) => [copyOffset(record), record.tx.send(bad[record.offset]?.[1] ?? refund('good'))],
         { deadLetter: true, onError: (error) => codes.push((error as VltavaError).code) },
       )
       await sim.until(() => committedBy(worker) === bad.length + 1)
       expect(codes).toEqual(bad.map(([code]) => code))
-      expect(await valuesOf(stage.client, 'refunds', 'read_uncommitted')).toEqual([
-        String(bad.length),
-        'good',
-      ])
-      expect(await valuesOf(stage.client, DEAD_LETTERS)).toHaveLength(bad.length)
+      expect(await valuesOf(shop.client, 'refunds', 'read_uncommitted')).toEqual([String(bad.length), 'good'])
+      expect(await valuesOf(shop.client, DEAD_LETTERS)).toHaveLength(bad.length)
     }),
   )
 
   it(
     'a dead letter fits only compressed, and a handler reuses its buffer -> both are stored intact',
-    withTransactions({}, async (stage, sim) => {
-      await textTopic(stage.client, DEAD_LETTERS).create({ configs: { 'max.message.bytes': '4096' } })
-      await stage.fill(3, { value: new Uint8Array(50_000).fill(120) })
+    withTransactions({}, async (shop, sim) => {
+      await textTopic(shop.client, DEAD_LETTERS).create({ configs: { 'max.message.bytes': '4096' } })
+      await shop.fill(3, { value: new Uint8Array(50_000).fill(120) })
       const reused = new Uint8Array(1)
       const worker = start(
-        stage.client,
+        shop.client,
         ({ offset, tx }) => {
           if (offset === 1) throw new Error('no')
           return tx.send({ topic: 'refunds', value: reused.fill(97 + offset) })
@@ -99,7 +89,7 @@ describe('attempts', () => {
         { deadLetter: true },
       )
       await sim.until(() => committedBy(worker) === 3)
-      expect([await valuesOf(stage.client), await valuesOf(stage.client, DEAD_LETTERS)]).toEqual([
+      expect([await valuesOf(shop.client), await valuesOf(shop.client, DEAD_LETTERS)]).toEqual([
         ['a', 'c'],
         ['x'.repeat(50_000)],
       ])
@@ -109,13 +99,13 @@ describe('attempts', () => {
   it.each(['the commit', 'the oldest record'])(
     '%s hangs -> handlers stop at maxBuffered of output, and go on afterwards',
     (what) =>
-      withTransactions({}, async (stage, sim) => {
+      withTransactions({}, async (shop, sim) => {
         const gate = deferred<void>()
         if (what === 'the commit') new Requests().once('end-transaction', (send) => gate.promise.then(send))
-        await stage.fill(['first', ...Array<string>(99).fill('other')])
+        await shop.fill(['first', ...Array<string>(99).fill('other')])
         let handled = 0
         const worker = start(
-          stage.client,
+          shop.client,
           async ({ offset, tx }) => {
             if (offset === 0 && what !== 'the commit') await gate.promise
             await tx.send(refund(String(offset).padEnd(10_000)))
@@ -127,7 +117,7 @@ describe('attempts', () => {
         expect(handled).toBe(7)
         gate.resolve()
         await sim.until(() => committedBy(worker) === 100)
-        expect([handled, (await valuesOf(stage.client)).map((value) => value.trim())]).toEqual([
+        expect([handled, (await valuesOf(shop.client)).map((value) => value.trim())]).toEqual([
           100,
           offsetsBelow(100),
         ])
@@ -138,19 +128,19 @@ describe('attempts', () => {
 describe('failed commits', () => {
   it(
     'transactions of more than 3 records time out -> smaller ones follow, and no handler runs again',
-    withTransactions({}, async (stage, sim) => {
-      await stage.fill(12)
+    withTransactions({}, async (shop, sim) => {
+      await shop.fill(12)
       new Requests().interceptors.set('produce', (send, { partitions }) =>
         (partitions as { batchesBytes: number }[])[0]!.batchesBytes > 4_000 ? send().then(never) : send(),
       )
       let handled = 0
-      const worker = start(stage.client, ({ tx }) => tx.send(refund(String(handled++).padEnd(1_000))), {
+      const worker = start(shop.client, ({ tx }) => tx.send(refund(String(handled++).padEnd(1_000))), {
         exactlyOnce: { timeout: '1s' },
       })
       await sim.until(() => committedBy(worker) > 0)
-      expect([committedBy(worker), (await valuesOf(stage.client)).length]).toEqual([3, 3])
+      expect([committedBy(worker), (await valuesOf(shop.client)).length]).toEqual([3, 3])
       await sim.until(() => committedBy(worker) === 12)
-      expect((await valuesOf(stage.client)).map((value) => value.trim())).toEqual(offsetsBelow(12))
+      expect((await valuesOf(shop.client)).map((value) => value.trim())).toEqual(offsetsBelow(12))
     }),
   )
 
@@ -158,28 +148,28 @@ describe('failed commits', () => {
     ['commit', loseRequest],
     ['response', loseResponse],
   ])('TX-13: each %s of a transaction is lost -> its output appears once', (_, lose) =>
-    withTransactions({}, async (stage, sim) => {
+    withTransactions({}, async (shop, sim) => {
       const worker = start(sim.client({ requestTimeoutMs: 1_000 }), copyOffset, { from: 'end' })
       await worker.ready()
       const { interceptors } = new Requests()
       interceptors.set('end-transaction', lose)
-      await stage.fill(3)
+      await shop.fill(3)
       await sim.until(() => worker.health().lastError?.code === 'TRANSACTION_OUTCOME_UNKNOWN')
       interceptors.clear()
-      await stage.fill(2)
+      await shop.fill(2)
       await sim.until(() => committedBy(worker) === 5)
-      expect(await valuesOf(stage.client)).toEqual(offsetsBelow(5))
+      expect(await valuesOf(shop.client)).toEqual(offsetsBelow(5))
     })(),
   )
 
   it(
     'the broker refuses the output -> the worker stops with that error, before the record',
-    withTransactions({}, async (stage) => {
-      await textTopic(stage.client, 'recent').create({
+    withTransactions({}, async (shop) => {
+      await textTopic(shop.client, 'recent').create({
         configs: { 'message.timestamp.before.max.ms': '1000' },
       })
-      await stage.fill(1)
-      const worker = start(stage.client, ({ tx }) => [
+      await shop.fill(1)
+      const worker = start(shop.client, ({ tx }) => [
         tx.send(refund('x')),
         tx.send({ topic: 'recent', value: '', timestampMs: 1 }),
       ])
@@ -187,22 +177,22 @@ describe('failed commits', () => {
         code: 'INVALID_TIMESTAMP',
         message: expect.stringContaining('"recent"'),
       })
-      expect([await valuesOf(stage.client), await stage.resumesAt()]).toEqual([[], [0]])
+      expect([await valuesOf(shop.client), await shop.resumesAt()]).toEqual([[], [0]])
     }),
   )
 
   it(
     'read_uncommitted, or a cluster without transactions -> refused before a handler runs',
-    withTransactions({}, async (stage) => {
-      expect(() => start(stage.client, copyOffset, { consumer: { isolation: 'read_uncommitted' } })).toThrow(
+    withTransactions({}, async (shop) => {
+      expect(() => start(shop.client, copyOffset, { consumer: { isolation: 'read_uncommitted' } })).toThrow(
         /aborted records/,
       )
-      await stage.fill(1)
+      await shop.fill(1)
       new Requests().once('find-transaction-coordinator', () =>
         Promise.reject(new VltavaError('TRANSACTIONAL_ID_AUTHORIZATION_FAILED')),
       )
       let handled = 0
-      const worker = start(stage.client, () => handled++)
+      const worker = start(shop.client, () => handled++)
       expect(await Promise.all([worker.ready(), worker.done].map(errorOf))).toMatchObject(
         Array(2).fill({ code: 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED' }),
       )
@@ -218,7 +208,7 @@ describe('changes of the owner', () => {
   ])(
     'a worker is killed before its commit -> %s ends the transaction, and the output appears once',
     (_, exactlyOnce) =>
-      withTransactions({}, async (stage, sim) => {
+      withTransactions({}, async (shop, sim) => {
         const killed = sim.process(
           'worker',
           (process) => start(process.client(), copyOffset, { exactlyOnce }).done,
@@ -226,22 +216,22 @@ describe('changes of the owner', () => {
         await sim.sleep(2_000)
         const requests = new Requests()
         requests.once('end-transaction', never)
-        await stage.fill(2)
+        await shop.fill(2)
         await sim.until(() => requests.interceptors.size === 0)
         killed.crash()
-        const successor = start(stage.client, copyOffset, { exactlyOnce })
+        const successor = start(shop.client, copyOffset, { exactlyOnce })
         await sim.until(() => committedBy(successor) === 2, { timeoutMs: 15_000 })
         expect([
-          await valuesOf(stage.client),
-          await valuesOf(stage.client, 'refunds', 'read_uncommitted'),
+          await valuesOf(shop.client),
+          await valuesOf(shop.client, 'refunds', 'read_uncommitted'),
         ]).toEqual(['01'.split(''), '0101'.split('')])
       })(),
   )
 
   it(
     'a second worker joins under load -> no record is handled twice',
-    withTransactions({ partitions: 2 }, async (stage, sim) => {
-      for (const partition of [0, 1]) await stage.fill(60, { partition })
+    withTransactions({ partitions: 2 }, async (shop, sim) => {
+      for (const partition of [0, 1]) await shop.fill(60, { partition })
       let handled = 0
       const handler: typeof copyOffset = (record) =>
         sim.sleep(50 + (handled++ % 5) * 40).then(() => copyOffset(record))
@@ -249,7 +239,7 @@ describe('changes of the owner', () => {
       await sim.until(() => handled > 10)
       const second = start(sim.client(), handler, { concurrency: 3 })
       await sim.until(() => committedBy(first) === 60 && committedBy(second) === 60)
-      expect([handled, await valuesOf(stage.client)]).toEqual([
+      expect([handled, await valuesOf(shop.client)]).toEqual([
         120,
         [...offsetsBelow(60), ...offsetsBelow(60)],
       ])

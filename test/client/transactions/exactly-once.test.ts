@@ -1,16 +1,17 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/promises.ts'
 import { errorOf, never } from '../../support/promises.ts'
-import { committedBy, copyOffset, offsetsBelow, start } from './exactly-once-stage.ts'
-import { Requests, refund, valuesOf, withTransactions } from './stage.ts'
+import { Requests } from '../requests.ts'
+import { refund, valuesOf, withTransactions } from '../shop.ts'
+import { committedBy, copyOffset, offsetsBelow, start } from './exactly-once-worker.ts'
 
 describe('attempts', () => {
   it(
     'a record backs off while later ones finish -> only the prefix is written, and no transaction is open',
-    withTransactions({}, async (stage, sim) => {
-      await stage.fill('abcb'.split(''))
+    withTransactions({}, async (shop, sim) => {
+      await shop.fill('abcb'.split(''))
       const worker = start(
-        stage.client,
+        shop.client,
         async ({ offset, attempt, tx }) => {
           await tx.send(refund(`${offset}.${attempt}`))
           if (offset === 1 && attempt === 1) throw new Error('busy')
@@ -18,10 +19,10 @@ describe('attempts', () => {
         { concurrency: 4, retry: { backoff: '20s' } },
       )
       await sim.sleep(3_000)
-      await stage.producer.send(refund('plain'))
-      expect([committedBy(worker), await valuesOf(stage.client)]).toEqual([1, ['0.1', 'plain']])
+      await shop.producer.send(refund('plain'))
+      expect([committedBy(worker), await valuesOf(shop.client)]).toEqual([1, ['0.1', 'plain']])
       await sim.until(() => committedBy(worker) === 4)
-      expect(await valuesOf(stage.client, 'refunds', 'read_uncommitted')).toEqual([
+      expect(await valuesOf(shop.client, 'refunds', 'read_uncommitted')).toEqual([
         '0.1',
         'plain',
         '1.2',
@@ -33,23 +34,23 @@ describe('attempts', () => {
 
   it(
     'the last attempt fails without deadLetter -> the worker commits the prefix, and its successor the rest',
-    withTransactions({}, async (stage, sim) => {
-      await stage.fill(4)
+    withTransactions({}, async (shop, sim) => {
+      await shop.fill(4)
       const failing = start(
-        stage.client,
+        shop.client,
         async (record) => {
           await copyOffset(record)
           if (record.offset === 2) throw new Error('no')
         },
         { concurrency: 4 },
       )
-      expect([(await errorOf(failing.done))?.code, await valuesOf(stage.client)]).toEqual([
+      expect([(await errorOf(failing.done))?.code, await valuesOf(shop.client)]).toEqual([
         'HANDLER_FAILED',
         ['0', '1'],
       ])
-      const next = start(stage.client)
+      const next = start(shop.client)
       await sim.until(() => committedBy(next) === 4)
-      expect(await valuesOf(stage.client)).toEqual(offsetsBelow(4))
+      expect(await valuesOf(shop.client)).toEqual(offsetsBelow(4))
     }),
   )
 })
@@ -57,11 +58,11 @@ describe('attempts', () => {
 describe('changes of the owner', () => {
   it(
     'a zombie that has not noticed its removal finishes a record -> its output is aborted',
-    withTransactions({}, async (stage, sim) => {
+    withTransactions({}, async (shop, sim) => {
       const gate = deferred<void>()
       const zombie = start(sim.client(), ({ tx }) => gate.promise.then(() => tx.send(refund('zombie'))))
       await zombie.ready()
-      await stage.fill(1)
+      await shop.fill(1)
       const { memberId } = zombie.health()
       new Requests().interceptors.set('group-heartbeat', (send, body) =>
         body['memberId'] === memberId ? never() : send(),
@@ -70,13 +71,13 @@ describe('changes of the owner', () => {
       await sim.until(() => committedBy(successor) === 1)
       gate.resolve()
       await sim.until(() => zombie.health().lastError?.code === 'UNKNOWN_MEMBER_ID')
-      expect(await valuesOf(stage.client)).toEqual(['0'])
+      expect(await valuesOf(shop.client)).toEqual(['0'])
     }),
   )
 
   it(
     'a commit arrives after its worker was replaced -> the successor waits for it, and repeats nothing',
-    withTransactions({}, async (stage, sim) => {
+    withTransactions({}, async (shop, sim) => {
       const gate = deferred<void>()
       const zombie = start(sim.client(), copyOffset, {
         exactlyOnce: { transactionalId: 'zombie', timeout: '1h' },
@@ -86,21 +87,21 @@ describe('changes of the owner', () => {
       requests.interceptors.set('end-transaction', (send, body) =>
         body['transactionalId'] === 'zombie' ? gate.promise.then(() => send()) : send(),
       )
-      await stage.fill(2)
+      await shop.fill(2)
       await sim.sleep(1_000)
-      expect(await valuesOf(stage.client, 'refunds', 'read_uncommitted')).toEqual(['0', '1'])
+      expect(await valuesOf(shop.client, 'refunds', 'read_uncommitted')).toEqual(['0', '1'])
       const { memberId } = zombie.health()
       requests.interceptors.set('group-heartbeat', (send, body) =>
         body['memberId'] === memberId ? never() : send(),
       )
       const successor = start(sim.client())
       await sim.sleep(90_000)
-      const { members } = await stage.client.admin.groups.describe('billing')
+      const { members } = await shop.client.admin.groups.describe('billing')
       expect(members).toMatchObject([{ memberId: successor.health().memberId }])
       gate.resolve()
-      await stage.fill(1)
+      await shop.fill(1)
       await sim.until(() => committedBy(successor) === 3)
-      expect(await valuesOf(stage.client)).toEqual(offsetsBelow(3))
+      expect(await valuesOf(shop.client)).toEqual(offsetsBelow(3))
     }),
   )
 })

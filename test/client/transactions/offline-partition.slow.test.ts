@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { errorOf } from '../../support/promises.ts'
-import { refund, valuesOf, withTransactions } from './stage.ts'
+import { refund, valuesOf, withTransactions } from '../shop.ts'
 
 it.each([
   ['commits', 1],

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { errorOf } from '../../support/promises.ts'
-import { refund, valuesOf, withTransactions } from './stage.ts'
+import { refund, valuesOf, withTransactions } from '../shop.ts'
 
 it(
   'a read inside its own transaction -> ends at once, but fails if that hides an acknowledged record',

@@ -1,6 +1,6 @@
 import { it } from 'vitest'
 import type { ProducerRecord } from '../../../src/index.ts'
-import { expectDeadLetters } from './refused-output-stage.ts'
+import { expectDeadLetters } from './refused-output-checks.ts'
 
 /** Does not compress to 4 KiB. */
 const NOISE = Array.from({ length: 2_000 }, (_, i) => Math.sin(i)).join()

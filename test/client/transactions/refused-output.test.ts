@@ -2,18 +2,18 @@
 
 import { expect, it } from 'vitest'
 import { errorOf } from '../../support/promises.ts'
-import { configs, expectDeadLetters } from './refused-output-stage.ts'
-import { textTopic, withTransactions } from './stage.ts'
+import { textTopic, withTransactions } from '../shop.ts'
+import { configs, expectDeadLetters } from './refused-output-checks.ts'
 
 it('output with a future timestamp -> only its record is a dead letter, and no handler runs twice', () =>
   expectDeadLetters('INVALID_TIMESTAMP', { timestampMs: 9e12 }))
 
 it(
   'refused output without deadLetter -> the worker commits all records before it, and stops',
-  withTransactions({}, async (stage) => {
-    await textTopic(stage.client, 'out').create({ configs })
-    await stage.fill(30)
-    const worker = textTopic(stage.client, 'orders').consume(
+  withTransactions({}, async (shop) => {
+    await textTopic(shop.client, 'out').create({ configs })
+    await shop.fill(30)
+    const worker = textTopic(shop.client, 'orders').consume(
       'billing',
       ({ offset, tx }) =>
         tx.send({
@@ -23,6 +23,6 @@ it(
         }),
       { from: 'beginning', exactlyOnce: true },
     )
-    expect([(await errorOf(worker.done))?.code, await stage.resumesAt()]).toEqual(['INVALID_TIMESTAMP', [3]])
+    expect([(await errorOf(worker.done))?.code, await shop.resumesAt()]).toEqual(['INVALID_TIMESTAMP', [3]])
   }),
 )

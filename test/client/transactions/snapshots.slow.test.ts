@@ -4,11 +4,10 @@ import { expect, it } from 'vitest'
 import type { Client, RecordsOptions } from '../../../src/index.ts'
 import { errorOf, toArray } from '../../support/promises.ts'
 import { holdTransaction } from '../admin/held-transaction.ts'
-import type { Stage } from '../groups/stage.ts'
-import { refund, textTopic, valuesOf, withTransactions } from './stage.ts'
+import { refund, type Shop, textTopic, valuesOf, withTransactions } from '../shop.ts'
 
 /** Partition 1 gets `old`, `open` in a transaction, and `new`. */
-async function openTransaction({ sim, client, producer }: Stage) {
+async function openTransaction({ sim, client, producer }: Shop) {
   await producer.send(refund('old', 1))
   const commit = await holdTransaction(client, 'held', [refund('open', 1)])
   await producer.send(refund('new', 1))
@@ -32,12 +31,12 @@ it.each<[string, RecordsOptions, unknown]>([
   ['stays open', { partitions: [0] }, ''],
   ['stays open', { consumer: { isolation: 'read_uncommitted' } }, 'old open new'],
 ])('a snapshot: a transaction %s, with %j -> %j', (outcome, options, expected) =>
-  withTransactions({ partitions: 2 }, async (stage) => {
-    const { commit, read } = await openTransaction(stage)
+  withTransactions({ partitions: 2 }, async (shop) => {
+    const { commit, read } = await openTransaction(shop)
     const reading = read(options).catch(({ message }) => message)
-    await stage.sim.sleep(2_000)
+    await shop.sim.sleep(2_000)
     if (outcome === 'commits') await commit()
-    if (outcome === 'aborts') await stage.client.admin.transactions.abort('held')
+    if (outcome === 'aborts') await shop.client.admin.transactions.abort('held')
     expect(await reading).toEqual(expected)
     await commit()
   })(),
@@ -45,11 +44,11 @@ it.each<[string, RecordsOptions, unknown]>([
 
 it(
   'a snapshot: a transaction that begins during the wait -> is not waited for',
-  withTransactions({ partitions: 2 }, async (stage) => {
-    const { commit, read } = await openTransaction(stage)
+  withTransactions({ partitions: 2 }, async (shop) => {
+    const { commit, read } = await openTransaction(shop)
     const reading = read()
-    await stage.sim.sleep(1_000)
-    const commitLater = await holdTransaction(stage.sim.client(), 'later', [refund('a', 0), refund('b', 1)])
+    await shop.sim.sleep(1_000)
+    const commitLater = await holdTransaction(shop.sim.client(), 'later', [refund('a', 0), refund('b', 1)])
     await commit()
     expect(await reading).toBe('old open new')
     await commitLater()
@@ -58,12 +57,12 @@ it(
 
 it(
   'a snapshot: a timeout, an abort or a close during the wait -> no record',
-  withTransactions({ partitions: 2 }, async (stage) => {
-    const { commit, topic, read } = await openTransaction(stage)
+  withTransactions({ partitions: 2 }, async (shop) => {
+    const { commit, topic, read } = await openTransaction(shop)
     const abort = new AbortController()
     const stream = topic.records({ follow: false })
     const outcomes = Promise.all([errorOf(read()), errorOf(read({ signal: abort.signal })), toArray(stream)])
-    await stage.sim.sleep(1_000)
+    await shop.sim.sleep(1_000)
     abort.abort()
     await stream.close()
     expect(await outcomes).toMatchObject([
@@ -108,9 +107,9 @@ it.each<[string, (client: Client) => Promise<string[]>]>([
 
 it(
   'a snapshot: another task of the same client has a transaction -> is waited for, also inside a transaction',
-  withTransactions({ partitions: 2 }, async (stage) => {
-    const { client, sim } = stage
-    const { commit } = await openTransaction(stage)
+  withTransactions({ partitions: 2 }, async (shop) => {
+    const { client, sim } = shop
+    const { commit } = await openTransaction(shop)
     const inside = client.transaction(async (tx) => {
       await tx.send({ topic: 'orders', value: 'elsewhere' })
       return await valuesOf(client)

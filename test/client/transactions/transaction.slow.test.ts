@@ -1,16 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { Client, Codec, Transaction } from '../../../src/index.ts'
 import { errorOf, never } from '../../support/promises.ts'
-import { ORDERS_0, textOf } from '../groups/stage.ts'
-import {
-  loseRequest,
-  loseResponse,
-  Requests,
-  refund,
-  textTopic,
-  valuesOf,
-  withTransactions,
-} from './stage.ts'
+import { loseRequest, loseResponse, Requests } from '../requests.ts'
+import { ORDERS_0, refund, textOf, textTopic, valuesOf, withTransactions } from '../shop.ts'
 
 const LEDGER = { transactionalId: 'ledger' } as const
 const IDS = [
@@ -356,7 +348,7 @@ describe('the outcome', () => {
 
   it(
     'the client closes -> waits for transactions until its timeout, aborts the rest, and refuses new ones',
-    withTransactions({}, async (stage, sim) => {
+    withTransactions({}, async (shop, sim) => {
       const client = sim.client()
       const running = [
         client.transaction((tx) => sim.sleep(1_000).then(() => tx.send(refund('a')))),
@@ -372,7 +364,7 @@ describe('the outcome', () => {
         undefined,
         'CLOSED',
       ])
-      expect(await valuesOf(stage.client)).toEqual(['a'])
+      expect(await valuesOf(shop.client)).toEqual(['a'])
     }),
   )
 })

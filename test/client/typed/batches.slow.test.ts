@@ -9,16 +9,15 @@ import {
   VltavaError,
 } from '../../../src/index.ts'
 import { errorOf, never, toArray } from '../../support/promises.ts'
-import { type Stage, staged } from '../groups/stage.ts'
-import { lettersIn, ordersOf, withIds } from './stage.ts'
+import { lettersIn, ordersOf, type Shop, withIds, withShop } from '../shop.ts'
 
 const FROM_START = { from: 'beginning' } as const
 const range = (count: number): number[] => Array.from({ length: count }, (_, i) => i)
-const letterOffsets = async (stage: Stage) => (await lettersIn(stage)).map((letter) => letter!.offset)
+const letterOffsets = async (shop: Shop) => (await lettersIn(shop)).map((letter) => letter!.offset)
 
 /** A worker that notes the offsets of its successful calls, and each failure as `offset+count#attempt action`. */
 function sink(
-  { client }: Pick<Stage, 'client'>,
+  { client }: Pick<Shop, 'client'>,
   options: BatchWorkerOptions,
   insert: (offsets: number[], context: BatchContext, partition: number) => unknown = () => {},
 ) {
@@ -58,9 +57,9 @@ describe('the size of a batch', () => {
     { sent: [2], options: { maxSize: 9 }, sizes: [1, 1] },
     { sent: [10_001], options: { maxRecords: 5_000 }, sizes: [5_000, 5_000, 1] },
   ])('stored batches of $sent with $options -> $sizes', ({ sent, options, sizes }) =>
-    staged({}, async (stage) => {
-      for (const count of sent) await stage.fill(count, { value: new Uint8Array(10) })
-      const { stored, caughtUp } = sink(stage, options)
+    withShop({}, async (shop) => {
+      for (const count of sent) await shop.fill(count, { value: new Uint8Array(10) })
+      const { stored, caughtUp } = sink(shop, options)
       await caughtUp()
       expect(stored.map(({ length }) => length)).toEqual(sizes)
       expect(stored.flat()).toEqual(range(stored.flat().length))
@@ -69,26 +68,26 @@ describe('the size of a batch', () => {
 
   it(
     'transactions -> one batch across their markers, without aborted records',
-    staged({}, async (stage) => {
-      const orders = ordersOf(stage)
+    withShop({}, async (shop) => {
+      const orders = ordersOf(shop)
       for (const id of range(3))
         await errorOf(
-          stage.client.transaction(async (tx) => {
+          shop.client.transaction(async (tx) => {
             await orders.send({ id }, { tx })
             if (id === 1) throw new Error('abort')
           }),
         )
-      const { stored, caughtUp } = sink(stage, {})
+      const { stored, caughtUp } = sink(shop, {})
       await caughtUp()
       expect(stored).toEqual([[0, 4]])
     }),
   )
 
   it.each([1, 4])('records arrive during a call, concurrency %i -> they form the next batch', (concurrency) =>
-    staged({}, async (stage, sim) => {
-      const { worker, stored, caughtUp } = sink(stage, { concurrency }, () => sim.sleep(2_000))
+    withShop({}, async (shop, sim) => {
+      const { worker, stored, caughtUp } = sink(shop, { concurrency }, () => sim.sleep(2_000))
       await worker.ready()
-      for (const _ of range(4)) await stage.fill(1).then(() => sim.sleep(100))
+      for (const _ of range(4)) await shop.fill(1).then(() => sim.sleep(100))
       await caughtUp()
       expect(stored).toEqual([[0], [1, 2, 3]])
     })(),
@@ -96,11 +95,11 @@ describe('the size of a batch', () => {
 
   it(
     'minBytes and maxWait -> records that trickle in share a call',
-    staged({}, async (stage, sim) => {
-      const { worker, stored, caughtUp } = sink(stage, { consumer: { minBytes: 100_000, maxWait: '5s' } })
+    withShop({}, async (shop, sim) => {
+      const { worker, stored, caughtUp } = sink(shop, { consumer: { minBytes: 100_000, maxWait: '5s' } })
       await worker.ready()
       await sim.sleep(1_000)
-      for (const _ of range(4)) await stage.fill(1).then(() => sim.sleep(100))
+      for (const _ of range(4)) await shop.fill(1).then(() => sim.sleep(100))
       await caughtUp()
       expect(stored).toEqual([range(4)])
     }),
@@ -108,12 +107,10 @@ describe('the size of a batch', () => {
 
   it(
     'a backlog in two partitions -> they take turns',
-    staged({ partitions: 2 }, async (stage) => {
-      for (const i of range(8)) await stage.fill(2, { partition: i % 2 })
+    withShop({ partitions: 2 }, async (shop) => {
+      for (const i of range(8)) await shop.fill(2, { partition: i % 2 })
       const turns: number[] = []
-      await sink(stage, { maxRecords: 5 }, (_offsets, _context, partition) =>
-        turns.push(partition),
-      ).caughtUp()
+      await sink(shop, { maxRecords: 5 }, (_offsets, _context, partition) => turns.push(partition)).caughtUp()
       expect(turns.join('')).toMatch(/^(0101|1010)$/)
     }),
   )
@@ -127,25 +124,25 @@ describe('a batch that fails', () => {
     ],
     [new PermanentError('no'), ['0+8#1 split', '4+2#1 split', '5+1#1 dead-letter']],
   ])('one record causes %s -> only it becomes a dead letter, and the size recovers', (error, expected) =>
-    staged({}, async (stage) => {
-      await stage.fill(21)
+    withShop({}, async (shop) => {
+      await shop.fill(21)
       const options = { maxRecords: 8, retry: { attempts: 2 }, deadLetter: true }
-      const { stored, failures, caughtUp } = sink(stage, options, refusing(5, error))
+      const { stored, failures, caughtUp } = sink(shop, options, refusing(5, error))
       await caughtUp()
       expect(failures).toEqual(expected)
       expect(stored.flat()).toEqual(range(21).toSpliced(5, 1))
       expect(stored.map(({ length }) => length)).toEqual([4, 1, 1, 2, 4, 8])
-      expect(await letterOffsets(stage)).toEqual([5])
+      expect(await letterOffsets(shop)).toEqual([5])
     })(),
   )
 
   it(
     'no deadLetter -> the worker stops exactly at the bad record',
-    staged({}, async (stage) => {
-      await stage.fill(8)
-      const { worker, stored, failures } = sink(stage, {}, refusing(5))
+    withShop({}, async (shop) => {
+      await shop.fill(8)
+      const { worker, stored, failures } = sink(shop, {}, refusing(5))
       expect((await errorOf(worker.done))!.message).toMatch(/failed at offset 5 .* to offset 6 with/)
-      expect([stored.flat(), failures.at(-1), await stage.resumesAt()]).toEqual([range(5), '5+1#1 stop', [5]])
+      expect([stored.flat(), failures.at(-1), await shop.resumesAt()]).toEqual([range(5), '5+1#1 stop', [5]])
     }),
   )
 
@@ -158,17 +155,17 @@ describe('a batch that fails', () => {
   ] as const)(
     'an outage of $outageMs ms, $maxBuffered -> dead letters $letters',
     ({ outageMs, letters, maxBuffered }) =>
-      staged({}, async (stage, sim) => {
-        await stage.fill(100)
+      withShop({}, async (shop, sim) => {
+        await shop.fill(100)
         let isDown = true
         const retry = { attempts: 2, backoff: '10s' } as const
-        const { stored, caughtUp } = sink(stage, { retry, deadLetter: true, maxBuffered }, () => {
+        const { stored, caughtUp } = sink(shop, { retry, deadLetter: true, maxBuffered }, () => {
           if (isDown) throw new Error('connection refused')
         })
         await sim.sleep(outageMs)
         isDown = false
         await caughtUp()
-        expect([await letterOffsets(stage), stored.flat()]).toEqual([
+        expect([await letterOffsets(shop), stored.flat()]).toEqual([
           letters,
           range(100).slice(letters.length),
         ])
@@ -177,8 +174,8 @@ describe('a batch that fails', () => {
 
   it(
     'replayed dead letters -> a batch with the original offsets',
-    staged({}, async (stage, sim) => {
-      const orders = ordersOf(stage)
+    withShop({}, async (shop, sim) => {
+      const orders = ordersOf(shop)
       await orders.sendAll(withIds(0, 1, 2))
       const replayed: TypedRecord<unknown>[] = []
       orders.consumeBatches(
@@ -190,7 +187,7 @@ describe('a batch that fails', () => {
         { ...FROM_START, deadLetter: true },
       )
       await orders.waitForGroup('billing')
-      await stage.client.deadLetters.replay({ deadLetterTopic: 'dlq.orders.billing' })
+      await shop.client.deadLetters.replay({ deadLetterTopic: 'dlq.orders.billing' })
       await sim.until(() => replayed.length === 2)
       expect(replayed).toMatchObject(
         [1, 2].map((id) => ({
@@ -205,8 +202,8 @@ describe('a batch that fails', () => {
 
   it(
     'a broker refuses the output of one record at the commit -> the others are written once',
-    staged({}, async (stage) => {
-      const [orders, invoices] = [ordersOf(stage), stage.client.topic('invoices', { value: json<number>() })]
+    withShop({}, async (shop) => {
+      const [orders, invoices] = [ordersOf(shop), shop.client.topic('invoices', { value: json<number>() })]
       await invoices.create({ configs: { 'message.timestamp.before.max.ms': '3600000' } })
       await orders.sendAll(withIds(...range(12)))
       orders.consumeBatches(
@@ -224,7 +221,7 @@ describe('a batch that fails', () => {
       await orders.waitForGroup('billing')
       const written = await toArray(invoices.records({ follow: false }))
       expect(written.map(({ value }) => value)).toEqual([0, 1, 2, 3, 4, 6, 7, 8, 10, 11])
-      expect(await letterOffsets(stage)).toEqual([5, 9])
+      expect(await letterOffsets(shop)).toEqual([5, 9])
     }),
   )
 })
@@ -238,7 +235,7 @@ describe.each(['synchronous', 'asynchronous'])('a batch with a record that a %s 
     ['retryDecodeErrors -> retried', malformed, { retryDecodeErrors: true }, '0,1 2,3,4', []],
     ['an outage -> waits without an attempt', outage, { retry: { attempts: 1 } }, '0,1 2,3,4', []],
   ])('%s', (_name, error, options, expected, letters) =>
-    staged({}, async (stage) => {
+    withShop({}, async (shop) => {
       let failuresLeft = 3
       const parse = ([id]: Uint8Array): number => {
         if (id === 2 && failuresLeft-- > 0) throw error
@@ -246,7 +243,7 @@ describe.each(['synchronous', 'asynchronous'])('a batch with a record that a %s 
       }
       const decode = (data: Uint8Array) =>
         kind === 'synchronous' ? parse(data) : Promise.resolve(data).then(parse)
-      const orders = stage.client.topic('orders', {
+      const orders = shop.client.topic('orders', {
         value: { encode: (id: number) => Uint8Array.of(id), decode },
       })
       await orders.sendAll(range(5).map((value) => ({ value })))
@@ -258,7 +255,7 @@ describe.each(['synchronous', 'asynchronous'])('a batch with a record that a %s 
         ...options,
       })
       await orders.waitForGroup('billing')
-      expect([calls.join(' '), await letterOffsets(stage)]).toEqual([expected, letters])
+      expect([calls.join(' '), await letterOffsets(shop)]).toEqual([expected, letters])
     })(),
   )
 })
@@ -267,11 +264,11 @@ describe('a batch worker', () => {
   it.each(['close', 'rebalance'])(
     'a handler hangs until a %s -> a stall, no commit, and an aborted signal',
     (event) =>
-      staged({ partitions: 2 }, async (stage, sim) => {
-        for (const partition of range(2)) await stage.fill(6, { partition })
+      withShop({ partitions: 2 }, async (shop, sim) => {
+        for (const partition of range(2)) await shop.fill(6, { partition })
         const signals: AbortSignal[] = []
         const { worker } = sink(
-          stage,
+          shop,
           { maxRecords: 2, concurrency: 2, shutdownTimeout: '1s' },
           ([first], context) => {
             signals.push({ ...context }.signal)
@@ -285,17 +282,17 @@ describe('a batch worker', () => {
         })
         if (event === 'close') await worker.close()
         const moved = event === 'close' ? [2, 2] : [2]
-        expect(await stage.resumesAt()).toEqual(moved)
+        expect(await shop.resumesAt()).toEqual(moved)
         expect(signals.filter(({ aborted }) => aborted)).toHaveLength(moved.length)
       })(),
   )
 
   it(
     'pause, then close, inside a stored batch -> each takes effect after the current call',
-    staged({}, async (stage, sim) => {
-      await stage.fill(8)
+    withShop({}, async (shop, sim) => {
+      await shop.fill(8)
       const closing = new AbortController()
-      const { worker, stored } = sink(stage, { maxRecords: 2, signal: closing.signal }, ([first]): void => {
+      const { worker, stored } = sink(shop, { maxRecords: 2, signal: closing.signal }, ([first]): void => {
         if (first === 0) worker.pause()
         else closing.abort()
       })
@@ -303,7 +300,7 @@ describe('a batch worker', () => {
       expect(stored).toEqual([[0, 1]])
       worker.resume()
       await worker.done
-      expect([stored.flat(), await stage.resumesAt()]).toEqual([range(4), [4]])
+      expect([stored.flat(), await shop.resumesAt()]).toEqual([range(4), [4]])
     }),
   )
 
@@ -313,8 +310,8 @@ describe('a batch worker', () => {
   ])(
     'a partition with a large backlog %s -> the other goes on within maxBuffered',
     (_name, concurrency, block) =>
-      staged({ partitions: 2 }, async (stage, sim) => {
-        for (const i of range(60)) await stage.fill(2, { partition: i % 2, value: new Uint8Array(8_000) })
+      withShop({ partitions: 2 }, async (shop, sim) => {
+        for (const i of range(60)) await shop.fill(2, { partition: i % 2, value: new Uint8Array(8_000) })
         const options = {
           concurrency,
           maxSize: '20KiB',
@@ -323,7 +320,7 @@ describe('a batch worker', () => {
           retry: { backoff: '1h' },
         } as const
         const { worker, stored } = sink(
-          stage,
+          shop,
           options,
           (_offsets, _context, partition) => partition === 0 && block(),
         )
@@ -334,17 +331,17 @@ describe('a batch worker', () => {
 
   it(
     'a test cluster -> idle during a backoff, which advanceTime skips',
-    staged({}, async (stage, sim) => {
-      await stage.fill(4)
+    withShop({}, async (shop, sim) => {
+      await shop.fill(4)
       const { stored, failures } = sink(
-        stage,
+        shop,
         { maxRecords: 2, concurrency: 2, retry: { backoff: '1h' } },
         ([first], { attempt }) => {
           if (first === 0 && attempt === 1) throw new Error('busy')
         },
       )
       await sim.cluster.whenIdle()
-      await stage.fill(1)
+      await shop.fill(1)
       await sim.cluster.whenIdle()
       expect([stored, failures]).toEqual([[], ['0+2#1 retry']])
       await sim.cluster.advanceTime('1h')
@@ -354,7 +351,7 @@ describe('a batch worker', () => {
 
   it(
     'an erasure marker -> left out, and no call is empty',
-    staged({}, async ({ client }) => {
+    withShop({}, async ({ client }) => {
       const users = client.topic('users', { value: json<number>() })
       await users.create({ partitions: 1, keyIndex: true })
       await users.erase('ada')
@@ -371,7 +368,7 @@ describe('a batch worker', () => {
 
   it(
     'bad options -> refused at once, by name',
-    staged({}, async (stage) => {
+    withShop({}, async (shop) => {
       const cases: [unknown, RegExp][] = [
         [{ maxRecords: 0 }, /maxRecords/],
         [{ maxSize: 'much' }, /maxSize/],
@@ -383,10 +380,10 @@ describe('a batch worker', () => {
         [null, /object/],
       ]
       for (const [options, message] of cases)
-        expect(() => ordersOf(stage).consumeBatches('billing', () => {}, options as never)).toThrow(
+        expect(() => ordersOf(shop).consumeBatches('billing', () => {}, options as never)).toThrow(
           new RegExp(`^consumeBatches: .*${message.source}`),
         )
-      expect(await stage.client.admin.groups.list()).toEqual([])
+      expect(await shop.client.admin.groups.list()).toEqual([])
     }),
   )
 })

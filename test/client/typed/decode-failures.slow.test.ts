@@ -11,7 +11,7 @@ import {
   type WorkerRecord,
 } from '../../../src/index.ts'
 import { errorOf, toArray } from '../../support/promises.ts'
-import { type Stage, staged } from '../groups/stage.ts'
+import { type Shop, withShop } from '../shop.ts'
 
 const BILLING = { topic: 'orders', group: 'billing' } as const
 const OUTAGE = new VltavaError('CODEC_UNAVAILABLE', 'the registry is down')
@@ -32,12 +32,12 @@ function flaky(error: Error, delay?: () => Promise<void>) {
   return { state, codec }
 }
 
-const send = ({ producer }: Stage, ...values: string[]) =>
+const send = ({ producer }: Shop, ...values: string[]) =>
   Promise.all(values.map((value) => producer.send({ topic: 'orders', value })))
 
 describe.each(['consume', 'exactlyOnce', 'work'])('%s', (kind) => {
   function start(
-    { client }: Stage,
+    { client }: Shop,
     codec: Codec<string>,
     given: object = {},
     handler: (record: WorkerRecord<string>) => void = () => {},
@@ -73,10 +73,10 @@ describe.each(['consume', 'exactlyOnce', 'work'])('%s', (kind) => {
   it.each([0, 7_000])(
     'a codec reports an outage after %i ms -> no attempt is spent, other records pass, and health says why',
     (delayMs) =>
-      staged({}, async (stage, sim) => {
-        await send(stage, 'new', 'new', 'old')
+      withShop({}, async (shop, sim) => {
+        await send(shop, 'new', 'new', 'old')
         const { state, codec } = flaky(OUTAGE, delayMs === 0 ? undefined : () => sim.sleep(delayMs))
-        const { worker, handled, failures } = start(stage, codec, { concurrency: delayMs === 0 ? 2 : 3 })
+        const { worker, handled, failures } = start(shop, codec, { concurrency: delayMs === 0 ? 2 : 3 })
         await sim.sleep(60_000)
         expect(handled).toEqual(['old#1'])
         expect(state.failures).toBeLessThan(40)
@@ -94,15 +94,15 @@ describe.each(['consume', 'exactlyOnce', 'work'])('%s', (kind) => {
 
   it(
     'close during an outage -> does not wait, and the successor gets the first attempts',
-    staged({ partitions: 3 }, async (stage, sim) => {
-      await send(stage, ...new Array<string>(100).fill('new'))
-      const { worker } = start(stage, flaky(OUTAGE).codec, kind === 'work' ? { limit: 1 } : {})
+    withShop({ partitions: 3 }, async (shop, sim) => {
+      await send(shop, ...new Array<string>(100).fill('new'))
+      const { worker } = start(shop, flaky(OUTAGE).codec, kind === 'work' ? { limit: 1 } : {})
       await sim.sleep(20_000)
       expect(worker.isClosed).toBe(false)
       const closedAtMs = sim.clock.monotonicMs()
       await worker.close()
       expect(sim.clock.monotonicMs() - closedAtMs).toBeLessThan(1_000)
-      const { handled } = start(stage, text())
+      const { handled } = start(shop, text())
       await sim.until(() => handled.length === 100)
       expect(new Set(handled)).toEqual(new Set(['new#1']))
     }),
@@ -113,48 +113,48 @@ describe.each(['consume', 'exactlyOnce', 'work'])('%s', (kind) => {
     [true, new Error('unknown'), ['undefined#1 retry', 'undefined#2 dead-letter']],
     [true, new PermanentError('garbage'), ['undefined#1 dead-letter']],
   ])('retryDecodeErrors %s, %s -> %j', (retryDecodeErrors, error, expected) =>
-    staged({}, async (stage, sim) => {
-      await send(stage, 'new')
-      const { failures } = start(stage, flaky(error, async () => {}).codec, {
+    withShop({}, async (shop, sim) => {
+      await send(shop, 'new')
+      const { failures } = start(shop, flaky(error, async () => {}).codec, {
         retryDecodeErrors,
         retry: { attempts: 2 },
       })
       await sim.sleep(10_000)
       expect(failures).toEqual(expected)
-      expect((await stage.client.deadLetters.list(BILLING)).letters).toHaveLength(1)
+      expect((await shop.client.deadLetters.list(BILLING)).letters).toHaveLength(1)
     })(),
   )
 
   it(
     'retryDecodeErrors in a rolling deployment -> the new worker gets every record',
-    staged({ partitions: 3 }, async (stage, sim) => {
-      await send(stage, ...new Array<string>(50).fill('new'))
+    withShop({ partitions: 3 }, async (shop, sim) => {
+      await send(shop, ...new Array<string>(50).fill('new'))
       const options = { retryDecodeErrors: true, retry: { attempts: 8, backoff: '1s' } }
-      const old = start(stage, flaky(new Error('unknown')).codec, options)
+      const old = start(shop, flaky(new Error('unknown')).codec, options)
       await sim.until(() => old.failures.length > 0)
-      const { handled } = start(stage, text(), options)
+      const { handled } = start(shop, text(), options)
       await sim.sleep(10_000)
       await old.worker.close()
       await sim.until(() => handled.length === 50)
-      expect((await stage.client.deadLetters.list(BILLING)).letters).toEqual([])
+      expect((await shop.client.deadLetters.list(BILLING)).letters).toEqual([])
     }),
   )
 
   it(
     'a failed and replayed record -> onError gets its value, the codec its origin, and a copy its signal',
-    staged({}, async (stage, sim) => {
+    withShop({}, async (shop, sim) => {
       const codec = contextualCodec<string>({
         encode: (_, { topic, part, headers }) => [topic, part, ...Object.keys(headers)].join(),
         decode: (bytes, { topic, part, headers }) =>
           [Buffer.from(bytes).toString(), topic, part, ...Object.values(headers)].join(),
       })
-      await stage.client.topic('orders', { value: codec }).send('', { headers: { version: '2' } })
+      await shop.client.topic('orders', { value: codec }).send('', { headers: { version: '2' } })
       const records: WorkerRecord<string>[] = []
-      const { handled, failures } = start(stage, codec, {}, (record) => {
+      const { handled, failures } = start(shop, codec, {}, (record) => {
         if (records.push(record) === 1) throw new Error('busy')
       })
       await sim.sleep(5_000)
-      await stage.client.deadLetters.replay(BILLING)
+      await shop.client.deadLetters.replay(BILLING)
       await sim.until(() => handled.length === 1)
       const first = 'orders,value,version,orders,value,2#1'
       expect([handled, failures]).toEqual([[first], [`${first} dead-letter`]])
@@ -165,10 +165,10 @@ describe.each(['consume', 'exactlyOnce', 'work'])('%s', (kind) => {
 
   it(
     "an outage at the handler's own send -> costs an attempt, except with exactlyOnce",
-    staged({}, async (stage, sim) => {
-      await send(stage, 'old')
+    withShop({}, async (shop, sim) => {
+      await send(shop, 'old')
       let calls = 0
-      const { handled } = start(stage, text(), { retry: { attempts: 2 } }, () => {
+      const { handled } = start(shop, text(), { retry: { attempts: 2 } }, () => {
         if (++calls === 1) throw OUTAGE
       })
       await sim.until(() => handled.length === 1)
@@ -179,9 +179,9 @@ describe.each(['consume', 'exactlyOnce', 'work'])('%s', (kind) => {
 
 it(
   'send and records(): an outage -> a retriable error, and no skipped record',
-  staged({}, async (stage) => {
-    await send(stage, 'new')
-    const topic = stage.client.topic('orders', { value: flaky(OUTAGE).codec })
+  withShop({}, async (shop) => {
+    await send(shop, 'new')
+    const topic = shop.client.topic('orders', { value: flaky(OUTAGE).codec })
     const expected = { code: 'CODEC_UNAVAILABLE', retriable: true, definite: true }
     expect(await errorOf(topic.send('new'))).toMatchObject(expected)
     expect(await errorOf(toArray(topic.records({ follow: false, onDecodeError: () => {} })))).toMatchObject(
@@ -192,7 +192,7 @@ it(
 
 it(
   'an ordinary codec: gets no second argument',
-  staged({}, async ({ client }) => {
+  withShop({}, async ({ client }) => {
     const value = {
       encode: (...given: unknown[]) => `${given.length}`,
       decode: (...given: Uint8Array[]) => [json().decode(given[0]!), given.length],

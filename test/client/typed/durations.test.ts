@@ -4,8 +4,7 @@ import { CONSUMER_OPTIONS } from '../../../src/client/consumer/consumer-options.
 import { resolveReaderConsumerOptions } from '../../../src/client/reader/reader-options.ts'
 import { resolveWorkerOptions, type WorkerOptions } from '../../../src/client/typed/workers/worker-options.ts'
 import { errorOf } from '../../support/promises.ts'
-import { staged } from '../groups/stage.ts'
-import { ordersOf } from './stage.ts'
+import { ordersOf, withShop } from '../shop.ts'
 
 describe('the durations of a typed topic', () => {
   it.each([
@@ -46,8 +45,8 @@ describe('the durations of a typed topic', () => {
 
   it(
     'both names -> refused by every method',
-    staged({}, async (stage) => {
-      const orders = ordersOf(stage)
+    withShop({}, async (shop) => {
+      const orders = ordersOf(shop)
       const consumer = { maxWait: '1s', maxWaitMs: 1_000 } as const
       expect(() => orders.consume('g', () => {}, { consumer })).toThrow('"maxWait" or "maxWaitMs", not both')
       expect(() => orders.records({ consumer })).toThrow('"maxWait" or "maxWaitMs", not both')

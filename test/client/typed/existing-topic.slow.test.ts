@@ -3,7 +3,7 @@ import { createLog } from '../../../src/base/log.ts'
 import { type TopicCreateOptions, text } from '../../../src/index.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 import { toArray } from '../../support/promises.ts'
-import { staged } from '../groups/stage.ts'
+import { withShop } from '../shop.ts'
 
 const CASES: readonly [
   existing: TopicCreateOptions | null,
@@ -103,7 +103,7 @@ it('create with ifNotExists: warns once of each passed option that the existing 
 })
 
 it('a client has found a topic missing, and another creates it later -> its next read finds the topic', () =>
-  staged({}, async ({ client }, sim) => {
+  withShop({}, async ({ client }, sim) => {
     const topic = client.topic('later', { value: text() })
     const other = sim.client().topic('later', { value: text() })
     await other.create()

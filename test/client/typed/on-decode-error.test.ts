@@ -1,8 +1,7 @@
 import { expect, it } from 'vitest'
 import { json, VltavaError } from '../../../src/index.ts'
 import { errorOf } from '../../support/promises.ts'
-import { staged } from '../groups/stage.ts'
-import { ordersOf, withIds } from './stage.ts'
+import { ordersOf, withIds, withShop } from '../shop.ts'
 
 const ASYNC_JSON = {
   encode: json().encode,
@@ -16,9 +15,9 @@ for (const [name, value, options] of [
 ] as const)
   it(
     `onDecodeError with ${name}: bad records -> reported, skipped and committed`,
-    staged({}, async (stage) => {
-      for (const text of ['oops', '7', 'oops']) await stage.producer.send({ topic: 'orders', value: text })
-      const orders = stage.client.topic('orders', { value })
+    withShop({}, async (shop) => {
+      for (const text of ['oops', '7', 'oops']) await shop.producer.send({ topic: 'orders', value: text })
+      const orders = shop.client.topic('orders', { value })
       const seen: unknown[] = []
       const worker = orders.consume('billing', (record) => seen.push(record.value), {
         ...options,
@@ -28,16 +27,16 @@ for (const [name, value, options] of [
       await orders.waitForGroup('billing')
       expect(seen).toEqual(['DECODE_FAILED 0', 7, 'DECODE_FAILED 2'])
       await worker.close()
-      expect(await stage.resumesAt()).toEqual([3])
+      expect(await shop.resumesAt()).toEqual([3])
     }),
   )
 
 it(
   'onDecodeError: the handler throws DECODE_FAILED, or the callback throws -> the worker stops at that record',
-  staged({}, async (stage) => {
-    const orders = ordersOf(stage)
+  withShop({}, async (shop) => {
+    const orders = ordersOf(shop)
     await orders.sendAll(withIds(0))
-    await stage.producer.send({ topic: 'orders', value: 'oops' })
+    await shop.producer.send({ topic: 'orders', value: 'oops' })
     const fail = () => Promise.reject(new VltavaError('DECODE_FAILED', 'no'))
     const inHandler = orders.consume('a', fail, { from: 'beginning', onDecodeError: () => {} })
     expect((await errorOf(inHandler.done))!.message).toContain('failed at offset 0')

@@ -2,13 +2,12 @@ import avro from 'avsc'
 import { describe, expect, it } from 'vitest'
 import { type Codec, json } from '../../../src/index.ts'
 import { errorOf, toArray } from '../../support/promises.ts'
-import { staged } from '../groups/stage.ts'
-import { Order, ordersOf, storedIds, withIds } from './stage.ts'
+import { Order, ordersOf, storedIds, withIds, withShop } from '../shop.ts'
 
 describe('topic.send', () => {
   it(
     'Avro through the two functions of a codec -> read back',
-    staged({}, async ({ client }) => {
+    withShop({}, async ({ client }) => {
       const type = avro.Type.forSchema({
         type: 'record',
         name: 'Order',
@@ -30,28 +29,28 @@ describe('topic.send', () => {
 describe('topic.sendAll', () => {
   it(
     'more than the buffer holds, compressed, then a send -> all in order',
-    staged({}, async (stage) => {
-      const producer = stage.client.producer({ bufferBytes: 65_536, compression: 'gzip' })
-      const orders = stage.client.topic('orders', { value: json(Order), producer })
+    withShop({}, async (shop) => {
+      const producer = shop.client.producer({ bufferBytes: 65_536, compression: 'gzip' })
+      const orders = shop.client.topic('orders', { value: json(Order), producer })
       const ids = Array.from({ length: 10_000 }, (_, id) => id)
       const [receipts] = await Promise.all([orders.sendAll(withIds(...ids)), orders.send({ id: -1 })])
       expect(receipts.map(({ offset }) => offset)).toEqual(ids)
-      expect(await storedIds(stage)).toEqual([...ids, -1])
+      expect(await storedIds(shop)).toEqual([...ids, -1])
     }),
   )
 
   it(
     'aborted while it waits for buffer space -> indefinite, and the rest is never sent',
-    staged({}, async (stage) => {
-      const producer = stage.client.producer({ bufferBytes: 65_536 })
-      const orders = stage.client.topic('orders', { value: json(Order), producer })
+    withShop({}, async (shop) => {
+      const producer = shop.client.producer({ bufferBytes: 65_536 })
+      const orders = shop.client.topic('orders', { value: json(Order), producer })
       const controller = new AbortController()
       const sending = orders.sendAll(withIds(...Array(10_000).keys()), { signal: controller.signal })
       const acceptedCount = producer.bufferedRecords
       controller.abort()
       expect(await errorOf(sending)).toMatchObject({ code: 'ABORTED', definite: false })
       await orders.send({ id: -1 })
-      expect(await storedIds(stage)).toEqual([...Array(acceptedCount).keys(), -1])
+      expect(await storedIds(shop)).toEqual([...Array(acceptedCount).keys(), -1])
     }),
   )
 })
@@ -64,8 +63,8 @@ describe('topic.records', () => {
     [false, 'signal', 'ABORTED'],
     [false, 'client', 'CLOSED'],
   ] as const)('follow %s, ended in a batch by its %s -> %s', (follow, by, code) =>
-    staged({}, async (stage, sim) => {
-      await ordersOf(stage).sendAll(withIds(1, 2, 3))
+    withShop({}, async (shop, sim) => {
+      await ordersOf(shop).sendAll(withIds(1, 2, 3))
       const [client, controller] = [sim.client(), new AbortController()]
       const stream = ordersOf({ client }).records({ from: 'beginning', follow, signal: controller.signal })
       const end = {

@@ -2,8 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { toCreateTopicOptions } from '../../../src/client/typed/create-options.ts'
 import { bytes, type Codec, json, text, type VltavaError } from '../../../src/index.ts'
 import { errorOf, toArray } from '../../support/promises.ts'
-import { staged } from '../groups/stage.ts'
-import { Order, ordersOf, storedIds, withIds } from './stage.ts'
+import { Order, ordersOf, storedIds, withIds, withShop } from '../shop.ts'
 
 describe('topic.create', () => {
   it.each([
@@ -43,7 +42,7 @@ describe('topic.create', () => {
 
   it(
     'twice -> an error unless ifNotExists is set',
-    staged({}, async ({ client }) => {
+    withShop({}, async ({ client }) => {
       const topic = client.topic('new', { value: text() })
       expect(
         await topic.create({ partitions: 3, retention: '2h', configs: { 'segment.bytes': '64MiB' } }),
@@ -61,8 +60,8 @@ describe('topic.create', () => {
 describe('topic.send', () => {
   it(
     'a record with all its parts -> read back',
-    staged({ partitions: 2 }, async (stage) => {
-      const orders = ordersOf(stage)
+    withShop({ partitions: 2 }, async (shop) => {
+      const orders = ordersOf(shop)
       const headers = { source: 'wéb', blob: new Uint8Array([0x68, 0x69]), absent: undefined }
       const receipt = await orders.send(
         { id: 1 },
@@ -85,7 +84,7 @@ describe('topic.send', () => {
 
   it(
     'bad input -> a rejection that names it, and nothing is stored',
-    staged({}, async (stage) => {
+    withShop({}, async (shop) => {
       const cases = [
         [{ id: '1' }, {}, 'INVALID_VALUE', /^Topic "orders": invalid value: id: .*expected number/],
         [{ id: 'x' }, { key: 7 }, 'INVALID_VALUE', /invalid value: id: /],
@@ -100,27 +99,27 @@ describe('topic.send', () => {
         [{ id: 1 }, { signal: AbortSignal.abort() }, 'ABORTED', /no effect/],
       ] as const
       for (const [value, options, code, message] of cases) {
-        const error = await errorOf(ordersOf(stage).send(value as never, options as never))
+        const error = await errorOf(ordersOf(shop).send(value as never, options as never))
         expect(error).toMatchObject({ code, definite: true, message: expect.stringMatching(message) })
       }
-      const silent = stage.client.topic('orders', { value: { encode: () => null as never, decode: () => 1 } })
+      const silent = shop.client.topic('orders', { value: { encode: () => null as never, decode: () => 1 } })
       expect((await errorOf(silent.send(1)))?.message).toContain(
         'must return a Uint8Array or a string, got null',
       )
-      expect(() => stage.client.topic('orders', { value: Order as never })).toThrow('must be a codec')
-      expect(await storedIds(stage)).toEqual([])
+      expect(() => shop.client.topic('orders', { value: Order as never })).toThrow('must be a codec')
+      expect(await storedIds(shop)).toEqual([])
     }),
   )
 
   it(
     'tombstones -> null in both directions, and an error for a topic without them',
-    staged({}, async (stage) => {
-      const users = stage.client.topic('orders', { value: json(Order), tombstones: true })
+    withShop({}, async (shop) => {
+      const users = shop.client.topic('orders', { value: json(Order), tombstones: true })
       await users.send(null, { key: 'ada' })
       expect(await toArray(users.records({ follow: false }))).toMatchObject([
         { value: null, raw: { value: null } },
       ])
-      expect((await errorOf(storedIds(stage)))?.message).toContain(
+      expect((await errorOf(storedIds(shop)))?.message).toContain(
         'offset 0: cannot decode the value: it is a tombstone',
       )
     }),
@@ -128,7 +127,7 @@ describe('topic.send', () => {
 
   it(
     'an async codec that finishes out of order, fails or is aborted -> the order of the calls',
-    staged({}, async (stage, sim) => {
+    withShop({}, async (shop, sim) => {
       const value: Codec<unknown, { id: number }> = {
         ...json(),
         encode: (order) => {
@@ -138,7 +137,7 @@ describe('topic.send', () => {
             .then(() => (order.id === 2 ? Promise.reject(new Error('no')) : JSON.stringify(order)))
         },
       }
-      const orders = stage.client.topic('orders', { value })
+      const orders = shop.client.topic('orders', { value })
       const controller = new AbortController()
       const calls = [
         orders.send({ id: 1 }),
@@ -160,20 +159,20 @@ describe('topic.send', () => {
         'INVALID_VALUE',
         undefined,
       ])
-      expect(await storedIds(stage)).toEqual([1, 4, 5, 6, 8])
+      expect(await storedIds(shop)).toEqual([1, 4, 5, 6, 8])
     }),
   )
 
   it(
     'after the client has been disposed -> CLOSED, and earlier records are flushed',
-    staged({}, async (stage, sim) => {
+    withShop({}, async (shop, sim) => {
       const client = sim.client()
       const orders = ordersOf({ client })
       const sent = [orders.send({ id: 1 }), orders.sendAll(withIds(2, 3))]
       await client[Symbol.asyncDispose]()
       await Promise.all(sent)
       expect(await errorOf(orders.send({ id: 4 }))).toMatchObject({ code: 'CLOSED' })
-      expect(await storedIds(stage)).toEqual([1, 2, 3])
+      expect(await storedIds(shop)).toEqual([1, 2, 3])
     }),
   )
 })
@@ -181,8 +180,8 @@ describe('topic.send', () => {
 describe('topic.sendAll', () => {
   it(
     'one invalid record -> its index, and none is sent',
-    staged({}, async (stage) => {
-      const orders = ordersOf(stage)
+    withShop({}, async (shop) => {
+      const orders = ordersOf(shop)
       const error = await errorOf(orders.sendAll([...withIds(1, 2), { value: { id: null as never } }]))
       expect(error?.message).toMatch(/invalid value at index 2: id: /)
       expect(await errorOf(orders.sendAll([{ id: 1 }] as never))).toMatchObject({
@@ -190,13 +189,13 @@ describe('topic.sendAll', () => {
       })
       expect(await errorOf(orders.sendAll(null as never))).toMatchObject({ code: 'INVALID_ARGUMENT' })
       expect(await orders.sendAll([])).toEqual([])
-      expect(await storedIds(stage)).toEqual([])
+      expect(await storedIds(shop)).toEqual([])
     }),
   )
 
   it(
     'a record that the producer refuses -> definite only if no other was stored',
-    staged({}, async ({ client }) => {
+    withShop({}, async ({ client }) => {
       const blobs = client.topic('orders', { value: bytes() })
       const [small, large] = [{ value: new Uint8Array(1) }, { value: new Uint8Array(9 << 20) }]
       expect(await errorOf(blobs.sendAll([large]))).toMatchObject({
@@ -218,14 +217,14 @@ describe('topic.records', () => {
   it.each([false, true])(
     'a record that cannot be decoded (async codec: %s) -> thrown or reported, never passed over',
     (isAsync) =>
-      staged({}, async (stage) => {
+      withShop({}, async (shop) => {
         const codec = json(Order)
-        const orders = stage.client.topic('orders', {
+        const orders = shop.client.topic('orders', {
           value: isAsync ? { ...codec, decode: async (stored: Uint8Array) => codec.decode(stored) } : codec,
         })
         await Promise.all(
           ['{"id":1}', '{"id":"2"}', '<xml>', '{"id":4}'].map((value) =>
-            stage.producer.send({ topic: 'orders', value }),
+            shop.producer.send({ topic: 'orders', value }),
           ),
         )
         expect(await errorOf(toArray(orders.records({ from: 'beginning' })))).toMatchObject({
@@ -250,8 +249,8 @@ describe('topic.records', () => {
 
   it(
     'without follow, on a topic that is being written -> the records from before the loop',
-    staged({ partitions: 3 }, async (stage) => {
-      const orders = ordersOf(stage)
+    withShop({ partitions: 3 }, async (shop) => {
+      const orders = ordersOf(shop)
       await orders.sendAll([0, 1, 0].map((partition, id) => ({ value: { id }, partition })))
       const seen: number[] = []
       for await (const { value } of orders.records({ follow: false })) {
@@ -270,8 +269,8 @@ describe('topic.records', () => {
 
   it(
     'from the end after ready -> only the new records',
-    staged({}, async (stage) => {
-      const orders = ordersOf(stage)
+    withShop({}, async (shop) => {
+      const orders = ordersOf(shop)
       await orders.send({ id: 1 })
       const stream = orders.records()
       await stream.ready()
@@ -288,9 +287,9 @@ it.each([
 ] as const)(
   'topic.records: ended by its %s while no broker reports the end offsets -> at once, with %s',
   (by, code) =>
-    staged({}, async (stage, sim) => {
+    withShop({}, async (shop, sim) => {
       const controller = new AbortController()
-      const stream = ordersOf(stage).records({ follow: false, signal: controller.signal })
+      const stream = ordersOf(shop).records({ follow: false, signal: controller.signal })
       await stream.ready()
       sim.cluster.kill(1)
       const reading = errorOf(toArray(stream))

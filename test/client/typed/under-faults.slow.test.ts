@@ -3,7 +3,7 @@ import { PermanentError } from '../../../src/index.ts'
 import { simulate } from '../../../src/testing/index.ts'
 import { errorOf } from '../../support/promises.ts'
 import { sweepSeeds } from '../../support/sweeps.ts'
-import { ordersOf } from './stage.ts'
+import { ordersOf } from '../shop.ts'
 
 const BILLING = { topic: 'orders', group: 'billing' } as const
 const ORDERS_COUNT = 120

@@ -9,7 +9,7 @@ import { z } from 'zod'
 import { recordFromJson } from '../../../src/cli/records/record-json.ts'
 import { bytes, type Codec, json, msgpack, text, type WorkerRecord } from '../../../src/index.ts'
 import { errorOf, toArray } from '../../support/promises.ts'
-import { staged } from '../groups/stage.ts'
+import { withShop } from '../shop.ts'
 
 const HALF = '🐎'.slice(0, 1)
 const stored = (codec: Codec<unknown, never>, value: unknown) =>
@@ -208,7 +208,7 @@ describe('a part that a format leaves out or replaces', () => {
   it.each(['consume', 'work'] as const)(
     '%s: a copy of a record -> has no signal, and can be sent',
     (method) =>
-      staged({}, async ({ client }) => {
+      withShop({}, async ({ client }) => {
         const topic = client.topic('orders', { value: text() })
         await topic.send('a')
         const record = await new Promise<WorkerRecord<string>>((resolve) => {
@@ -245,7 +245,7 @@ describe('msgpack', () => {
 describe('a send', () => {
   it(
     'half of a character, anywhere -> refused; in the error of a dead letter -> replaced',
-    staged({}, async ({ client, producer }, sim) => {
+    withShop({}, async ({ client, producer }, sim) => {
       for (const part of [
         { key: HALF },
         { value: HALF },
@@ -278,7 +278,7 @@ describe('a send', () => {
 
   it(
     'a header named __proto__ -> delivered',
-    staged({}, async ({ client }) => {
+    withShop({}, async ({ client }) => {
       const topic = client.topic('orders', { value: text() })
       await topic.send('', { headers: JSON.parse('{"__proto__":"a"}') })
       const [record] = await toArray(topic.records({ follow: false }))
@@ -289,7 +289,7 @@ describe('a send', () => {
   it.each(['plain', 'signal', 'delay', 'tx', 'sendAll', 'async key'])(
     '%s: the caller reuses its buffers while records wait -> each arrives as it was sent',
     (way) =>
-      staged({}, async ({ client }) => {
+      withShop({}, async ({ client }) => {
         const small = { bufferBytes: 65_536, batchBytes: 16_384 }
         const key = way === 'async key' ? { ...text(), encode: async (name: string) => name } : text()
         const topic = client.topic('orders', { key, value: bytes(), producer: client.producer(small) })
@@ -319,7 +319,7 @@ describe('a send', () => {
 
   it(
     'the caller reuses its options while a codec runs -> each timer keeps its id',
-    staged({}, async ({ client }) => {
+    withShop({}, async ({ client }) => {
       const topic = client.topic('orders', { value: { ...text(), encode: async (value: string) => value } })
       const options = { delay: 60_000 }
       const sends = ['a', 'b'].map((timerId) => topic.send('', Object.assign(options, { timerId })))

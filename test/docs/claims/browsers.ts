@@ -4,7 +4,7 @@ import { text } from '../../../src/client/node.ts'
 import type { Reader } from '../../../src/client/reader.ts'
 import type { Claim, Claims } from '../samples/claims.ts'
 import { fill, whenFollowing } from '../samples/fixtures.ts'
-import type { Check, Stage } from '../samples/stage.ts'
+import type { Check, Sandbox } from '../samples/sandbox.ts'
 
 const DENIED = { code: 'TOPIC_AUTHORIZATION_FAILED' }
 
@@ -26,7 +26,7 @@ async function read(
 }
 
 /** The user of the web server, who may read more than the tokens grant. */
-async function createWebUser({ client }: Stage): Promise<{ user: string; password: string }> {
+async function createWebUser({ client }: Sandbox): Promise<{ user: string; password: string }> {
   const password = 'the password of web'
   await client.admin.users.create({ name: 'web', password })
   await client.admin.acls.add([{ principal: 'User:web', operation: 'read', resource: 'topic', name: '*' }])
@@ -37,16 +37,16 @@ async function createWebUser({ client }: Stage): Promise<{ user: string; passwor
   return { user: 'web', password }
 }
 
-async function pageToken(stage: Stage): Promise<string> {
-  const { password } = await createWebUser(stage)
-  const server = await stage.run({ name: 'Authenticate with a token', env: { VLTAVA_PASSWORD: password } })
+async function pageToken(sandbox: Sandbox): Promise<string> {
+  const { password } = await createWebUser(sandbox)
+  const server = await sandbox.run({ name: 'Authenticate with a token', env: { VLTAVA_PASSWORD: password } })
   return await server.call<string>('createPageToken')
 }
 
-async function readerOfAda(stage: Stage): Promise<Reader> {
-  const web = stage.cluster.client({ auth: await createWebUser(stage) })
-  const server = await stage.run({ name: 'Show users only their own records' })
-  return stage.reader({ auth: { token: await server.call<string>('createUserToken', web, 'ada') } })
+async function readerOfAda(sandbox: Sandbox): Promise<Reader> {
+  const web = sandbox.cluster.client({ auth: await createWebUser(sandbox) })
+  const server = await sandbox.run({ name: 'Show users only their own records' })
+  return sandbox.reader({ auth: { token: await server.call<string>('createUserToken', web, 'ada') } })
 }
 
 export const CLAIMS: Claims = {
@@ -66,28 +66,28 @@ export const CLAIMS: Claims = {
       await sample.until(() => shown.length >= 11)
       expect(shown).toEqual(Array.from({ length: 11 }, (_, i) => `tea: ${12 - i}`))
     }),
-    'Authenticate with a token': locked(async (stage) => {
-      const reader = stage.reader({ auth: { token: await pageToken(stage) } })
+    'Authenticate with a token': locked(async (sandbox) => {
+      const reader = sandbox.reader({ auth: { token: await pageToken(sandbox) } })
       expect(await read(reader, 'prices')).toEqual(['5'])
       await expect(read(reader, 'orders')).rejects.toMatchObject(DENIED)
     }),
-    'Authenticate with a token (2)': locked(async (stage) => {
-      const token = await pageToken(stage)
-      const page = await stage.run({ globals: { fetch: async () => new Response(token) } })
+    'Authenticate with a token (2)': locked(async (sandbox) => {
+      const token = await pageToken(sandbox)
+      const page = await sandbox.run({ globals: { fetch: async () => new Response(token) } })
       expect(await read(page.exports['reader'] as Reader, 'prices')).toEqual(['5'])
     }),
-    'Show users only their own records': locked(async (stage) => {
-      const reader = await readerOfAda(stage)
+    'Show users only their own records': locked(async (sandbox) => {
+      const reader = await readerOfAda(sandbox)
       expect(await read(reader, 'orders', { keys: ['ada'] })).toEqual(['{"cents":1}'])
       await expect(read(reader, 'orders')).rejects.toMatchObject(DENIED)
     }),
-    'Show users only their own records (2)': locked(async (stage) => {
-      const reader = await readerOfAda(stage)
-      const page = await stage.run()
+    'Show users only their own records (2)': locked(async (sandbox) => {
+      const reader = await readerOfAda(sandbox)
+      const page = await sandbox.run()
       await expect(page.call('showOrders', reader, 'bob')).rejects.toMatchObject(DENIED)
       const showing = page.call('showOrders', reader, 'ada')
       await page.printed('1')
-      await fill(stage.client, 'orders', ['{"cents":3}'], 'ada')
+      await fill(sandbox.client, 'orders', ['{"cents":3}'], 'ada')
       await page.printed('1', '3')
       await Promise.all([reader.close(), showing])
     }),

@@ -10,10 +10,10 @@ import { capture } from '../../cli/capture.ts'
 import { holdTransaction } from '../../client/admin/held-transaction.ts'
 import type { Claim, Claims } from '../samples/claims.ts'
 import { fill } from '../samples/fixtures.ts'
+import type { Check, Sandbox } from '../samples/sandbox.ts'
 import { shellCommands } from '../samples/shell-words.ts'
-import type { Check, Stage } from '../samples/stage.ts'
 
-async function runCommands({ cluster }: Stage, script: string): Promise<readonly string[]> {
+async function runCommands({ cluster }: Sandbox, script: string): Promise<readonly string[]> {
   // Such a command would leave the cluster of the test.
   expect(script).not.toMatch(/ (-b|--bootstrap|--profile)\b|vltava (serve|profile|health|cluster (up|down))/)
   const outputs: string[] = []
@@ -36,10 +36,10 @@ function after(
 ): (...patterns: readonly RegExp[]) => Claim {
   return (...patterns) => ({
     cluster: { ...cluster, sockets: true },
-    check: async (stage) => {
+    check: async (sandbox) => {
       for (const step of [setUp].flat())
-        await (typeof step === 'string' ? runCommands(stage, step) : step(stage))
-      expect(await runCommands(stage, stage.text)).toEqual(
+        await (typeof step === 'string' ? runCommands(sandbox, step) : step(sandbox))
+      expect(await runCommands(sandbox, sandbox.text)).toEqual(
         patterns.map((pattern) => expect.stringMatching(pattern)),
       )
     },
@@ -83,7 +83,7 @@ const withStore = after(ORDERS, STORE)
 const withTieredTopic = after('vltava topic create events --config remote.storage.enable=true', STORE)
 
 /** In partition 0, job 40 is dead, job 41 is in backoff, and the 108 after it wait. */
-async function fillQueue({ client, cluster }: Stage): Promise<void> {
+async function fillQueue({ client, cluster }: Sandbox): Promise<void> {
   const emails = client.topic('emails', { value: text() })
   await emails.create({ queue: true, partitions: 4 })
   const jobs = numbers(150).map((value) => ({ value, partition: 0 }))
@@ -100,9 +100,9 @@ async function fillQueue({ client, cluster }: Stage): Promise<void> {
 const withQueue = after(fillQueue)
 
 /** The transaction billing-1 stays open, and holds up the group mail. */
-const openTransaction: Check = async (stage) => {
-  await runCommands(stage, 'vltava topic create orders; vltava group reset mail --topic orders --to end')
-  const end = await holdTransaction(stage.client, 'billing-1', [{ topic: 'orders', value: 'a' }])
+const openTransaction: Check = async (sandbox) => {
+  await runCommands(sandbox, 'vltava topic create orders; vltava group reset mail --topic orders --to end')
+  const end = await holdTransaction(sandbox.client, 'billing-1', [{ topic: 'orders', value: 'a' }])
   onTestFinished(async () => void (await end()))
 }
 const withTransaction = after(openTransaction)
@@ -116,7 +116,7 @@ export const CLAIMS: Claims = {
   'docs/operations/loading-files.md': {
     'sh: Load a file into a topic': {
       cluster: { sockets: true },
-      check: async (stage) => {
+      check: async (sandbox) => {
         const files = {
           'orders.csv.gz': gzipSync('id,created\n1,2026-12-10 09:30\n'),
           'clicks.jsonl': '{"user":{"id":1}}\n',
@@ -124,11 +124,11 @@ export const CLAIMS: Claims = {
           'logo.png': '\0\n\0\n',
         }
         for (const [name, content] of Object.entries(files))
-          writeFileSync(join(stage.directory, name), content)
-        await runCommands(stage, 'vltava topic create orders clicks logs images')
+          writeFileSync(join(sandbox.directory, name), content)
+        await runCommands(sandbox, 'vltava topic create orders clicks logs images')
         const outputs = await runCommands(
-          stage,
-          stage.text.replaceAll(/(?<=--file )\S+/g, (name) => `'${join(stage.directory, name)}'`),
+          sandbox,
+          sandbox.text.replaceAll(/(?<=--file )\S+/g, (name) => `'${join(sandbox.directory, name)}'`),
         )
         expect(outputs).toEqual(Array(4).fill(expect.stringContaining('1 record acknowledged')))
       },
@@ -249,11 +249,11 @@ export const CLAIMS: Claims = {
     'sh: A transaction is open for too long': withTransaction(/billing-1 +ongoing/, /orders +0/),
     'sh: Abort a transaction': {
       cluster: { sockets: true },
-      check: async (stage) => {
-        await openTransaction(stage)
-        const { startedAtMs } = await stage.client.admin.transactions.describe('billing-1')
-        const script = stage.text.replace(/(?<=--started )\S+/, new Date(startedAtMs!).toISOString())
-        expect(await runCommands(stage, script)).toEqual([expect.stringContaining('Aborted transaction')])
+      check: async (sandbox) => {
+        await openTransaction(sandbox)
+        const { startedAtMs } = await sandbox.client.admin.transactions.describe('billing-1')
+        const script = sandbox.text.replace(/(?<=--started )\S+/, new Date(startedAtMs!).toISOString())
+        expect(await runCommands(sandbox, script)).toEqual([expect.stringContaining('Aborted transaction')])
       },
     },
   },

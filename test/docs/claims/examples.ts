@@ -5,22 +5,22 @@ import { bytes, type Codec, msgpack, PermanentError, text } from '../../../src/c
 import { toArray } from '../../support/promises.ts'
 import type { Claim, Claims } from '../samples/claims.ts'
 import { deadLetters, fill, hasStarted, prints, stored } from '../samples/fixtures.ts'
-import type { Check } from '../samples/stage.ts'
+import type { Check } from '../samples/sandbox.ts'
 
 const like = (pattern: RegExp): unknown => expect.stringMatching(pattern)
 
 /** Runs the check once the topic has these values. */
 function given(topic: string, values: readonly string[], check: Check): Check {
-  return async (stage) => {
-    await fill(stage.client, topic, values, 'ada')
-    await check(stage)
+  return async (sandbox) => {
+    await fill(sandbox.client, topic, values, 'ada')
+    await check(sandbox)
   }
 }
 
 function queued(topic: string, jobs: readonly string[], check: Check): Check {
-  return async (stage) => {
-    await stage.client.admin.createTopic({ name: topic, queue: true })
-    await given(topic, jobs, check)(stage)
+  return async (sandbox) => {
+    await sandbox.client.admin.createTopic({ name: topic, queue: true })
+    await given(topic, jobs, check)(sandbox)
   }
 }
 
@@ -135,11 +135,11 @@ type Examples = Readonly<Record<string, Claim | Claim[]>>
 
 const CLIENT: Examples = {
   client: [stores('greetings', 'ahoj'), queued('newsletters', ['May'], follows('newsletters May'))],
-  'consumer/consumer': given('orders', [], async (stage) => {
-    const orders = stage.client.topic('orders', { value: text() })
+  'consumer/consumer': given('orders', [], async (sandbox) => {
+    const orders = sandbox.client.topic('orders', { value: text() })
     await orders.send('old', { timestamp: new Date(Date.now() - 7_200_000) })
     await orders.send('new')
-    await follows('0 1')(stage)
+    await follows('0 1')(sandbox)
   }),
   'dead-letters/dead-letters': given('orders', ['a'], async ({ run, client, cluster }) => {
     let calls = 0

@@ -4,11 +4,11 @@ import type { Client, Topic } from '../../../src/client/node.ts'
 import type { Claims } from '../samples/claims.ts'
 import { fill, stored } from '../samples/fixtures.ts'
 import type { RunningSample } from '../samples/running-sample.ts'
-import type { Stage } from '../samples/stage.ts'
+import type { Sandbox } from '../samples/sandbox.ts'
 
 const EMAIL = '{"to":"ada@example.com"}'
 
-async function runInNext({ run, client }: Stage, name: string): Promise<RunningSample> {
+async function runInNext({ run, client }: Sandbox, name: string): Promise<RunningSample> {
   await client.admin.createTopic({ name: 'emails', queue: true, ifNotExists: true })
   const { exports: lib } = await run({ name: 'Share one client', globals: { globalThis: {} } })
   const modules = {
@@ -31,7 +31,7 @@ type Providers = [
   new (topics: Topics) => { onApplicationBootstrap(): void; onModuleDestroy(): Promise<void> },
 ]
 
-async function runNestApplication({ run, client }: Stage): Promise<void> {
+async function runNestApplication({ run, client }: Sandbox): Promise<void> {
   const declared: Providers[] = []
   const decorator = () => () => {}
   const Module =
@@ -67,29 +67,29 @@ export const CLAIMS: Claims = {
       expect((await run({ globals })).exports['client']).toBe(client)
       expect(await client.admin.listTopics()).toEqual([])
     },
-    'Send from a route': async (stage) => {
-      const route = await runInNext(stage, 'Send from a route')
+    'Send from a route': async (sandbox) => {
+      const route = await runInNext(sandbox, 'Send from a route')
       const post = (body: string) =>
         route.call<Response>('POST', new Request('http://localhost/', { method: 'POST', body }))
       for (const body of ['no JSON', '{"to":"ada"}']) expect((await post(body)).status).toBe(400)
       const response = await post(EMAIL)
       expect([response.status, await response.json()]).toEqual([202, { offset: 0 }])
-      expect(await stored(stage.client, 'emails')).toEqual([EMAIL])
+      expect(await stored(sandbox.client, 'emails')).toEqual([EMAIL])
     },
-    'Build without a broker': async (stage) => {
-      const worker = await runInNext(stage, 'Run workers in their own process')
-      await stage.cluster.whenIdle()
+    'Build without a broker': async (sandbox) => {
+      const worker = await runInNext(sandbox, 'Run workers in their own process')
+      await sandbox.cluster.whenIdle()
       await worker.terminate()
-      await fill(stage.client, 'emails', [EMAIL])
-      const route = await runInNext(stage, 'Build without a broker')
+      await fill(sandbox.client, 'emails', [EMAIL])
+      const route = await runInNext(sandbox, 'Build without a broker')
       expect(await (await route.call<Response>('GET')).json()).toMatchObject({ waiting: 1 })
     },
-    'Run workers in their own process': async (stage) => {
-      const worker = await runInNext(stage, 'Run workers in their own process')
-      await fill(stage.client, 'emails', [EMAIL])
+    'Run workers in their own process': async (sandbox) => {
+      const worker = await runInNext(sandbox, 'Run workers in their own process')
+      await fill(sandbox.client, 'emails', [EMAIL])
       await worker.printed('sending to ada@example.com')
       await worker.terminate()
-      expect(await stage.client.admin.queues.describe('senders')).toMatchObject({ waiting: 0, active: 0 })
+      expect(await sandbox.client.admin.queues.describe('senders')).toMatchObject({ waiting: 0, active: 0 })
     },
   },
   'docs/guides/nestjs.md': {

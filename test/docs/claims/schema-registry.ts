@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished } from 'vitest'
 import { startProgram } from '../programs/program.ts'
 import type { Claims } from '../samples/claims.ts'
-import type { Stage } from '../samples/stage.ts'
+import type { Sandbox } from '../samples/sandbox.ts'
 
 const OTHER_SCHEMA = {
   type: 'record',
@@ -20,7 +20,7 @@ const RESPONSES: Readonly<Record<string, object>> = {
 }
 
 /** It waits out a failing registry, and makes dead letters only of bad records. */
-async function check({ text, cluster, client }: Stage): Promise<void> {
+async function check({ text, cluster, client }: Sandbox): Promise<void> {
   const faults: (number | 'reset')[] = ['reset', 503, 401]
   const registry = createServer(({ method, url }, response) => {
     const fault = url === '/schemas/ids/2' ? faults.shift() : undefined

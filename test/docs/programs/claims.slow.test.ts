@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { API_DIRECTORY, documentPaths, readDocument } from '../documents.ts'
 import { type Claims, loadClaims, problemsOfClaims, programsOf } from '../samples/claims.ts'
 import { samplesOfAllSources } from '../samples/sample.ts'
-import { runCheck } from '../samples/stage.ts'
+import { runCheck } from '../samples/sandbox.ts'
 
 const claims = await loadClaims()
 

@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs'
 import type { StartClusterOptions } from '../../../src/testing/index.ts'
 import { codeBlocks } from '../markdown.ts'
 import { samplesOfSource } from './sample.ts'
-import type { Check } from './stage.ts'
+import type { Check } from './sandbox.ts'
 
 export type Claim =
   | Check

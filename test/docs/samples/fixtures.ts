@@ -2,7 +2,7 @@
 import { expect } from 'vitest'
 import type { Client } from '../../../src/client/node.ts'
 import type { RunningSample } from './running-sample.ts'
-import type { Check } from './stage.ts'
+import type { Check } from './sandbox.ts'
 
 export async function fill(
   client: Client,

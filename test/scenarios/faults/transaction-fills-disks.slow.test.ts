@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import { holdTransaction } from '../../client/admin/held-transaction.ts'
-import { valuesOf } from '../../client/transactions/stage.ts'
+import { valuesOf } from '../../client/shop.ts'
 import { Stage } from '../../support/stage.ts'
 
 const topic = 't'

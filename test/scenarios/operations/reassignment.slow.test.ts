@@ -13,7 +13,7 @@ import {
   TOPIC,
   until,
   whenMoved,
-} from './reassignment-stage.ts'
+} from './moving-partition.ts'
 
 /** The active controller. While one is elected, no broker knows any: the one that was just killed may have been it. */
 async function controllerOf(client: Client): Promise<number> {

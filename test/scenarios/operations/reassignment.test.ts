@@ -11,7 +11,7 @@ import {
   start,
   until,
   whenMoved,
-} from './reassignment-stage.ts'
+} from './moving-partition.ts'
 
 describe('replicas that move', () => {
   afterEach(async () => {

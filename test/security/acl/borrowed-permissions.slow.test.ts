@@ -10,7 +10,7 @@ import {
 } from '../../../src/model/queues/dead-letter-format.ts'
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
 import { DLQ, letter, recordsOf, sendAll } from '../../client/dead-letters/letters.ts'
-import { withTransactions } from '../../client/transactions/stage.ts'
+import { withTransactions } from '../../client/shop.ts'
 
 const PASSWORD = 'a long password'
 const LONG = 'x'.repeat(249)

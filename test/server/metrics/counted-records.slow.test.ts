@@ -3,23 +3,22 @@ import { expect, it } from 'vitest'
 import { countRecords } from '../../../src/broker/fetch/fetch-data.ts'
 import { buildMarker } from '../../../src/formats/record/special-batches.ts'
 import { holdTransaction } from '../../client/admin/held-transaction.ts'
-import type { Stage } from '../../client/groups/stage.ts'
-import { refund, textTopic, valuesOf, withTransactions } from '../../client/transactions/stage.ts'
+import { refund, type Shop, textTopic, valuesOf, withTransactions } from '../../client/shop.ts'
 import { batchOf, cpu, record } from '../../formats/record/batches.ts'
 
-async function commitThree({ client }: Stage): Promise<void> {
+async function commitThree({ client }: Shop): Promise<void> {
   for (const value of ['a', 'b', 'c']) await client.transaction((tx) => tx.send(refund(value)))
   await client.consumer({ topic: 'refunds' }).waitForTransactions()
 }
 
-it.each<[string, (stage: Stage) => Promise<unknown>]>([
+it.each<[string, (shop: Shop) => Promise<unknown>]>([
   ['a consumer', ({ client }) => valuesOf(client)],
   ['a queue', ({ client }) => textTopic(client, 'refunds').work('jobs', () => {}, { limit: 3 }).done],
 ])('traffic: %s reads three transactions -> three records in and out', (_reader, read) =>
-  withTransactions({ partitions: 1 }, async (stage) => {
-    await commitThree(stage)
-    await read(stage)
-    const brokers = await stage.client.admin.surveys.traffic('refunds')
+  withTransactions({ partitions: 1 }, async (shop) => {
+    await commitThree(shop)
+    await read(shop)
+    const brokers = await shop.client.admin.surveys.traffic('refunds')
     const sending = brokers.filter(({ answer }) => answer!.bytesOut > 0)
     expect(sending).toMatchObject([{ answer: { recordsIn: 3, recordsOut: 3 } }])
   })(),
@@ -29,10 +28,10 @@ it.each([
   ['beginning', 4],
   ['end', 1],
 ] as const)('a reset to the %s: three committed records and an open one -> %i are left', (to, left) =>
-  withTransactions({ partitions: 1 }, async (stage) => {
-    const { groups, queues } = stage.client.admin
-    await commitThree(stage)
-    const commit = await holdTransaction(stage.client, 'held', [refund('open')])
+  withTransactions({ partitions: 1 }, async (shop) => {
+    const { groups, queues } = shop.client.admin
+    await commitThree(shop)
+    const commit = await holdTransaction(shop.client, 'held', [refund('open')])
     expect(await groups.reset({ group: 'g', topics: ['refunds'], to })).toMatchObject([{ lag: left }])
     expect(await queues.reset({ queue: 'q', topics: ['refunds'], to })).toMatchObject([{ waiting: left }])
     await commit()

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { seededRandom } from '../../../../src/base/random.ts'
 import { type Codec, json, msgpack, type StandardSchema, text } from '../../../../src/index.ts'
-import { bytesOf, formatOf, time } from './stage.ts'
+import { bytesOf, formatOf, time } from './topic-format.ts'
 
 const n = z.number()
 const name = z.string()

@@ -10,8 +10,7 @@ import { Tracing } from '../../../../src/client/typed/common/tracing.ts'
 import { isTracingSdkRegistered as isSdkRegistered } from '../../../../src/io/platform/web/open-telemetry-sdk.ts'
 import { startCluster } from '../../../../src/testing/index.ts'
 import { toArray } from '../../../support/promises.ts'
-import { logOfWarnings } from '../../groups/stage.ts'
-import { ordersOf, withIds } from '../stage.ts'
+import { logOfWarnings, ordersOf, withIds } from '../../shop.ts'
 
 function startSdk() {
   const exporter = new InMemorySpanExporter()

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { encodeUpdate } from '../../../../src/client/typed/keys/update-value.ts'
 import { type Codec, json, msgpack, type StandardSchema } from '../../../../src/index.ts'
-import { bytesOf, formatOf } from '../codecs/stage.ts'
+import { bytesOf, formatOf } from '../codecs/topic-format.ts'
 
 type Change = (value: any) => unknown
 

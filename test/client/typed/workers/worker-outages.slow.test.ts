@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest'
 import { type Client, VltavaError } from '../../../../src/index.ts'
 import { errorOf } from '../../../support/promises.ts'
-import { Requests, textTopic, valuesOf, withTransactions } from '../../transactions/stage.ts'
+import { Requests } from '../../requests.ts'
+import { textTopic, valuesOf, withTransactions } from '../../shop.ts'
 
 const OPTIONS = { from: 'beginning', deadLetter: true } as const
 const WORKERS = {
@@ -21,8 +22,8 @@ it.each<[keyof typeof WORKERS, string]>([
   ['exactlyOnce', 'find-coordinator'],
   ['exactlyOnce', 'init-transactions'],
 ])('a worker (%s) starts while %s fails -> it says so and waits, and can be closed', (kind, request) =>
-  withTransactions({}, async (stage, sim) => {
-    await stage.fill(1)
+  withTransactions({}, async (shop, sim) => {
+    await shop.fill(1)
     const { interceptors } = new Requests()
     interceptors.set(request, unavailable)
     let handled = 0
@@ -39,15 +40,15 @@ it.each<[keyof typeof WORKERS, string]>([
 
 it(
   'a dead letter outlasts its delivery timeout -> the worker waits, and then writes it',
-  withTransactions({}, async (stage, sim) => {
-    await stage.fill(1)
+  withTransactions({}, async (shop, sim) => {
+    await shop.fill(1)
     const { interceptors } = new Requests()
     interceptors.set('produce', () => Promise.reject(new VltavaError('NOT_ENOUGH_REPLICAS')))
-    const worker = WORKERS.group(stage.client, () => Promise.reject(new Error('no')))
+    const worker = WORKERS.group(shop.client, () => Promise.reject(new Error('no')))
     await Promise.race([worker.done, sim.sleep(150_000)])
     expect(worker.health().progressing).toBe(false)
     interceptors.clear()
     await sim.until(() => worker.health().partitions[0]!.committed === 1)
-    expect(await valuesOf(stage.client, 'dlq.orders.billing')).toEqual(['v'])
+    expect(await valuesOf(shop.client, 'dlq.orders.billing')).toEqual(['v'])
   }),
 )

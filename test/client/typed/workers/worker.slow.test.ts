@@ -1,24 +1,23 @@
 import { describe, expect, it } from 'vitest'
 import { bytes } from '../../../../src/index.ts'
 import { errorOf } from '../../../support/promises.ts'
-import { logOfWarnings, staged } from '../../groups/stage.ts'
-import { ordersOf } from '../stage.ts'
-import { expectStoppedAtOnce, FROM_START, topicNames } from './stage.ts'
+import { logOfWarnings, ordersOf, withShop } from '../../shop.ts'
+import { expectStoppedAtOnce, FROM_START, topicNames } from './worker-checks.ts'
 
 describe('a worker', () => {
   it(
     'from the end, with records in its retry topic -> reads those',
-    staged({}, async (stage, sim) => {
-      await stage.client.admin.createTopic({ name: 'retry.orders.billing' })
-      await stage.producer.send({ topic: 'retry.orders.billing', value: '{"id":7}' })
-      await ordersOf(stage).send({ id: 1 })
+    withShop({}, async (shop, sim) => {
+      await shop.client.admin.createTopic({ name: 'retry.orders.billing' })
+      await shop.producer.send({ topic: 'retry.orders.billing', value: '{"id":7}' })
+      await ordersOf(shop).send({ id: 1 })
       const seen: number[] = []
-      const worker = ordersOf(stage).consume('billing', ({ value }) => seen.push(value.id), {
+      const worker = ordersOf(shop).consume('billing', ({ value }) => seen.push(value.id), {
         from: 'end',
         deadLetter: true,
       })
       await worker.ready()
-      await ordersOf(stage).send({ id: 2 })
+      await ordersOf(shop).send({ id: 2 })
       await sim.until(() => seen.length === 2)
       expect(seen.toSorted((a, b) => a - b)).toEqual([2, 7])
     }),
@@ -26,13 +25,13 @@ describe('a worker', () => {
 
   it(
     'two that start together -> share the partitions and the topics that they create',
-    staged({ partitions: 2 }, async (stage, sim) => {
+    withShop({ partitions: 2 }, async (shop, sim) => {
       const workers = [0, 1].map(() =>
         ordersOf({ client: sim.client() }).consume('billing', () => {}, { deadLetter: true }),
       )
       await Promise.all(workers.map((worker) => worker.ready()))
       await sim.until(() => workers.every((worker) => worker.health().assigned))
-      expect(await topicNames(stage)).toEqual([
+      expect(await topicNames(shop)).toEqual([
         'dlq.orders.billing',
         'orders',
         'refunds',
@@ -43,8 +42,8 @@ describe('a worker', () => {
 
   it(
     'a missing topic -> done and ready reject, and no topic is created',
-    staged({}, async (stage) => {
-      const worker = stage.client
+    withShop({}, async (shop) => {
+      const worker = shop.client
         .topic('odrers', { value: bytes() })
         .consume('billing', () => {}, { deadLetter: true })
       const errors = await Promise.all([errorOf(worker.done), errorOf(worker.ready())])
@@ -52,13 +51,13 @@ describe('a worker', () => {
         'UNKNOWN_TOPIC_OR_PARTITION',
         'UNKNOWN_TOPIC_OR_PARTITION',
       ])
-      expect(await topicNames(stage)).toEqual(['orders', 'refunds'])
+      expect(await topicNames(shop)).toEqual(['orders', 'refunds'])
     }),
   )
 
   it(
     'paused -> no records until it is resumed; an onError that throws -> logged',
-    staged({}, async (stage, sim) => {
+    withShop({}, async (shop, sim) => {
       const events: string[] = []
       const orders = ordersOf({ client: sim.client({ log: logOfWarnings((event) => events.push(event)) }) })
       const worker = orders.consume('billing', () => Promise.reject(new Error('no')), {
@@ -67,7 +66,7 @@ describe('a worker', () => {
         onError: () => Promise.reject(new Error('too')),
       })
       worker.pause()
-      await ordersOf(stage).send({ id: 1 })
+      await ordersOf(shop).send({ id: 1 })
       await sim.sleep(5_000)
       expect(events).toEqual([])
       worker.resume()

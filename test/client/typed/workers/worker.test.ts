@@ -6,9 +6,8 @@ import {
   type WorkerRecord,
 } from '../../../../src/index.ts'
 import { errorOf, never } from '../../../support/promises.ts'
-import { staged } from '../../groups/stage.ts'
-import { lettersIn, ordersOf, withIds } from '../stage.ts'
-import { expectStoppedAtOnce, FROM_START, topicNames } from './stage.ts'
+import { lettersIn, ordersOf, withIds, withShop } from '../../shop.ts'
+import { expectStoppedAtOnce, FROM_START, topicNames } from './worker-checks.ts'
 
 describe('the record of a handler', () => {
   it.each<[string, (keep: (signal: AbortSignal) => unknown) => WorkerHandler<unknown>]>([
@@ -20,8 +19,8 @@ describe('the record of a handler', () => {
     ],
     ['whole', (keep) => (record) => keep(record.signal)],
   ])('%s -> has its own signal, which aborts only if the record is unfinished', (_, toHandler) =>
-    staged({}, async (stage, sim) => {
-      const orders = ordersOf(stage)
+    withShop({}, async (shop, sim) => {
+      const orders = ordersOf(shop)
       await orders.sendAll(withIds(0, 1, 2))
       const signals: AbortSignal[] = []
       const handler = toHandler((signal) => signals.push(signal) === 3 && never())
@@ -34,8 +33,8 @@ describe('the record of a handler', () => {
 
   it(
     'changed by a handler that then fails -> onError gets what was decoded',
-    staged({}, async (stage, sim) => {
-      const orders = ordersOf(stage)
+    withShop({}, async (shop, sim) => {
+      const orders = ordersOf(shop)
       await orders.send({ id: 1 })
       const values: unknown[] = []
       const handler = (record: object) => Promise.reject(Object.assign(record, { value: 'changed' }))
@@ -51,11 +50,11 @@ describe('the record of a handler', () => {
 describe('a worker', () => {
   it(
     'retries, permanent failures and undecodable records, concurrently -> each is processed or dead-lettered',
-    staged({}, async (stage) => {
-      const orders = ordersOf(stage)
+    withShop({}, async (shop) => {
+      const orders = ordersOf(shop)
       await orders.sendAll(withIds(0, 1, 2, 3))
-      await stage.producer.send({ topic: 'orders', value: '{"id":"four"}' })
-      await stage.producer.send({ topic: 'orders', key: 'gone', value: null })
+      await shop.producer.send({ topic: 'orders', value: '{"id":"four"}' })
+      await shop.producer.send({ topic: 'orders', key: 'gone', value: null })
       const [processed, failures] = [[] as number[], [] as string[]]
       const onError = (_: unknown, { offset, attempt, action }: FailedAttempt) =>
         failures.push(`${offset}#${attempt} ${action}`)
@@ -69,7 +68,7 @@ describe('a worker', () => {
         },
         { ...FROM_START, concurrency: 4, retry: { attempts: 3, backoff: '1s' }, deadLetter: true, onError },
       )
-      expect(await stage.timeUntil(() => failures.length === 7)).toBeGreaterThanOrEqual(3_000)
+      expect(await shop.timeUntil(() => failures.length === 7)).toBeGreaterThanOrEqual(3_000)
       await worker.close()
       await worker.done
       expect(processed).toEqual([0, 1])
@@ -82,7 +81,7 @@ describe('a worker', () => {
         '4#1 dead-letter',
         '5#1 dead-letter',
       ])
-      const letters = (await lettersIn(stage)).toSorted((a, b) => a!.offset - b!.offset)
+      const letters = (await lettersIn(shop)).toSorted((a, b) => a!.offset - b!.offset)
       expect(letters).toMatchObject([
         {
           topic: 'orders',
@@ -103,14 +102,14 @@ describe('a worker', () => {
         },
         { offset: 5, attempts: 1, error: { message: expect.stringContaining('tombstone') } },
       ])
-      expect(await stage.resumesAt()).toEqual([6])
+      expect(await shop.resumesAt()).toEqual([6])
     }),
   )
 
   it(
     'the last attempt fails without deadLetter -> done rejects, and the worker leaves its group at that record',
-    staged({}, async (stage) => {
-      const orders = ordersOf(stage)
+    withShop({}, async (shop) => {
+      const orders = ordersOf(shop)
       await orders.sendAll(withIds(0, 1, 2))
       const [cause, actions] = [new PermanentError('no'), [] as string[]]
       const worker = orders.consume(
@@ -126,17 +125,17 @@ describe('a worker', () => {
         /offset 1 .* in attempt 1: PermanentError: no\. .* set the option deadLetter\. .* to offset 2 with "vltava group reset"/,
       )
       expect([actions, worker.isClosed]).toEqual([['stop'], true])
-      expect((await stage.client.admin.groups.describe('billing')).members).toEqual([])
+      expect((await shop.client.admin.groups.describe('billing')).members).toEqual([])
       await worker.close()
-      expect(await stage.resumesAt()).toEqual([1])
-      expect(await topicNames(stage)).toEqual(['orders', 'refunds'])
+      expect(await shop.resumesAt()).toEqual([1])
+      expect(await topicNames(shop)).toEqual(['orders', 'refunds'])
     }),
   )
 
   it(
     'a replayed record -> seen as the original, also when it fails again, and left out of a reset',
-    staged({}, async (stage, sim) => {
-      const orders = ordersOf(stage)
+    withShop({}, async (shop, sim) => {
+      const orders = ordersOf(shop)
       const seen: Partial<WorkerRecord<unknown>>[] = []
       const worker = orders.consume(
         'billing',
@@ -148,8 +147,8 @@ describe('a worker', () => {
       )
       await worker.ready()
       await orders.send({ id: 1 }, { key: 'ada', headers: { source: 'web' } })
-      await stage.client.consumer({ topic: 'failed', from: 'beginning' }).batches().next()
-      await stage.client.deadLetters.replay({ deadLetterTopic: 'failed' })
+      await shop.client.consumer({ topic: 'failed', from: 'beginning' }).batches().next()
+      await shop.client.deadLetters.replay({ deadLetterTopic: 'failed' })
       await sim.until(() => seen.length === 2)
       await worker.close()
       const { raw, isReplay, ...original } = seen[0]!
@@ -159,11 +158,11 @@ describe('a worker', () => {
         isReplay: true,
         raw: expect.objectContaining({ topic: 'retry.orders.billing' }),
       })
-      const letters = await lettersIn(stage, 'failed')
+      const letters = await lettersIn(shop, 'failed')
       expect(letters).toEqual([letters[0], letters[0]])
-      const reset = await stage.client.admin.groups.reset({ group: 'billing', to: 'beginning' })
+      const reset = await shop.client.admin.groups.reset({ group: 'billing', to: 'beginning' })
       expect(reset.map(({ topic }) => topic)).toEqual(['orders'])
-      const misspelled = await errorOf(stage.client.deadLetters.list({ topic: 'orders', group: 'biling' }))
+      const misspelled = await errorOf(shop.client.deadLetters.list({ topic: 'orders', group: 'biling' }))
       expect(misspelled?.message).toContain('"vltava dlq list" shows those that exist')
     }),
   )
@@ -172,10 +171,10 @@ describe('a worker', () => {
 
   it(
     'a handler that outlasts shutdownTimeout -> its signal aborts, and the record is neither committed nor dead-lettered',
-    staged({}, async (stage, sim) => {
-      await ordersOf(stage).send({ id: 1 })
+    withShop({}, async (shop, sim) => {
+      await ordersOf(shop).send({ id: 1 })
       const [started, actions] = [[] as AbortSignal[], [] as string[]]
-      const worker = ordersOf(stage).consume(
+      const worker = ordersOf(shop).consume(
         'billing',
         ({ signal }) => {
           started.push(signal)
@@ -192,15 +191,15 @@ describe('a worker', () => {
       // A close first waits for the commit of the start offset.
       await sim.sleep(500)
       const closing = worker.close()
-      expect(await stage.timeUntil(() => started[0]!.aborted)).toBeCloseTo(2_000, -2)
+      expect(await shop.timeUntil(() => started[0]!.aborted)).toBeCloseTo(2_000, -2)
       await closing
-      expect([actions, await lettersIn(stage), await stage.resumesAt()]).toEqual([['retry'], [], [0]])
+      expect([actions, await lettersIn(shop), await shop.resumesAt()]).toEqual([['retry'], [], [0]])
     }),
   )
 
   it(
     'bad arguments -> thrown by consume',
-    staged({}, async (stage) => {
+    withShop({}, async (shop) => {
       const handler = () => {}
       const cases = [
         [[handler], 'must be the name of a group, got a function'],
@@ -213,7 +212,7 @@ describe('a worker', () => {
         [['billing', handler, { consumer: { autoCommit: false } }], 'an object without group, topics'],
       ] as const
       for (const [args, message] of cases)
-        expect(() => ordersOf(stage).consume(...(args as unknown as [never, never]))).toThrow(message)
+        expect(() => ordersOf(shop).consume(...(args as unknown as [never, never]))).toThrow(message)
     }),
   )
 })

@@ -1,7 +1,9 @@
+// The queue `q` on the topics `jobs` and `results`, inside `simulate()`.
+
 import { type Client, type Job, PermanentError, text } from '../../../src/index.ts'
 import { type Simulation, simulate } from '../../../src/testing/index.ts'
 import { waitingOn } from '../../support/cluster-wait.ts'
-import { logOfWarnings } from '../groups/stage.ts'
+import { logOfWarnings } from '../shop.ts'
 
 export const queue = 'q'
 export const unique = 'until-finished'

@@ -1,3 +1,5 @@
+// Loops over a topic of the fake cluster, by a reader or by the full client.
+
 import { seededRandom } from '../../../src/base/random.ts'
 import { Reader, type ReaderRecordsOptions } from '../../../src/client/reader/reader.ts'
 import type { ReaderInit } from '../../../src/client/reader/reader-context.ts'

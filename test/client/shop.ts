@@ -1,18 +1,26 @@
-// A whole cluster on virtual time, with the topics `orders` and `refunds`, for tests of GroupConsumer.
+// A small application inside `simulate()`: the topics `orders` and `refunds`, and the group `billing`.
+// The tests of groups, workers and transactions use it, because they need no access to the nodes.
 
-import { type Log, type LogFields, silentLog } from '../../../src/base/log.ts'
-import type {
-  Client,
-  ConsumerRecord,
-  GroupConsumer,
-  GroupConsumerOptions,
-  Producer,
-  RecordHandler,
-  RunOptions,
-  VltavaError,
-} from '../../../src/index.ts'
-import { type Simulation, simulate } from '../../../src/testing/index.ts'
-import { errorOf } from '../../support/promises.ts'
+import { z } from 'zod'
+import { type Log, type LogFields, silentLog } from '../../src/base/log.ts'
+import {
+  bytes,
+  type Client,
+  type ConsumerRecord,
+  type GroupConsumer,
+  type GroupConsumerOptions,
+  type IsolationLevel,
+  json,
+  type Producer,
+  type ProducerRecord,
+  type RecordHandler,
+  type RunOptions,
+  text,
+  type VltavaError,
+} from '../../src/index.ts'
+import { parseDeadLetter } from '../../src/model/queues/dead-letter-format.ts'
+import { type Simulation, simulate } from '../../src/testing/index.ts'
+import { errorOf, toArray } from '../support/promises.ts'
 
 export const ORDERS_0 = { topic: 'orders', partition: 0 } as const
 export const BILLING = { group: 'billing', topics: ['orders'], from: 'beginning' } as const
@@ -48,7 +56,7 @@ export function work(
   return { consumer, done, ended: errorOf(running) }
 }
 
-export class Stage {
+export class Shop {
   readonly sim: Simulation
   readonly client: Client
   readonly producer: Producer
@@ -116,7 +124,7 @@ export class Stage {
 }
 
 /** Makes the body of a test. */
-export function staged(
+export function withShop(
   {
     brokers = 1,
     partitions = 1,
@@ -126,13 +134,63 @@ export function staged(
     readonly partitions?: number
     readonly settings?: Readonly<Record<string, number>>
   },
-  scenario: (stage: Stage, sim: Simulation) => Promise<void>,
+  scenario: (shop: Shop, sim: Simulation) => Promise<void>,
 ): () => Promise<void> {
   const topics = ['orders', 'refunds'].map((name) => ({ name, partitions }))
   const settings = { 'offsets.topic.num.partitions': 1, ...given }
   return async () => {
     await simulate({ seed: 1, brokers, topics, settings, faults: [], limitMs: 400_000 }, (sim) =>
-      scenario(new Stage(sim), sim),
+      scenario(new Shop(sim), sim),
     )
   }
+}
+
+export const withTransactions: typeof withShop = (options, scenario) =>
+  withShop(
+    { ...options, settings: { 'transaction.state.log.num.partitions': 1, ...options.settings } },
+    scenario,
+  )
+
+export const refund = (value: string, partition = 0): ProducerRecord => ({
+  topic: 'refunds',
+  partition,
+  value,
+})
+
+export const textTopic = (client: Client, name: string) => client.topic(name, { value: text() })
+
+/** The values of a topic, partition by partition. */
+export async function valuesOf(
+  client: Client,
+  topic = 'refunds',
+  isolation: IsolationLevel = 'read_committed',
+): Promise<string[]> {
+  const records = await toArray(textTopic(client, topic).records({ follow: false, consumer: { isolation } }))
+  return records.toSorted((a, b) => a.partition - b.partition).map(({ value }) => value)
+}
+
+export const Order = z.object({ id: z.number() })
+
+export const ordersOf = ({ client }: Pick<Shop, 'client'>) => client.topic('orders', { value: json(Order) })
+
+export const withIds = (...ids: number[]) => ids.map((id) => ({ value: { id } }))
+
+export async function lettersIn({ client }: Pick<Shop, 'client'>, topic = 'dlq.orders.billing') {
+  const records = await toArray(
+    client.topic(topic, { value: bytes(), tombstones: true }).records({ follow: false }),
+  )
+  return records.map(({ raw }) => parseDeadLetter(raw))
+}
+
+export async function storedIds(shop: Pick<Shop, 'client'>): Promise<number[]> {
+  return (await toArray(ordersOf(shop).records({ follow: false }))).map(({ value }) => value.id)
+}
+
+export async function recreateOrders({ client }: Shop, partitions: number): Promise<void> {
+  await client.admin.deleteTopic('orders')
+  await client.admin.createTopic({ name: 'orders', partitions })
+  const producer = client.producer()
+  await client.admin.describeTopic('orders')
+  for (let i = 0; i < 2 * partitions; i++)
+    await producer.send({ topic: 'orders', partition: i % partitions, value: 'v' })
 }

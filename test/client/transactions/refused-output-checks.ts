@@ -1,6 +1,8 @@
+// Checks that a record whose output is refused becomes a dead letter.
+
 import { expect } from 'vitest'
 import type { ProducerRecord, VltavaError } from '../../../src/index.ts'
-import { refund, textTopic, valuesOf, withTransactions } from './stage.ts'
+import { refund, textTopic, valuesOf, withTransactions } from '../shop.ts'
 
 const VALUES = Array.from({ length: 30 }, (_, i) => String(i))
 const BAD = ['3', '4', '17', '29']

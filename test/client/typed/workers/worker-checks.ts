@@ -1,16 +1,17 @@
+// What the quick and the slow tests of workers share.
+
 import { expect } from 'vitest'
-import { type Stage, staged } from '../../groups/stage.ts'
-import { ordersOf } from '../stage.ts'
+import { ordersOf, type Shop, withShop } from '../../shop.ts'
 
 export const FROM_START = { from: 'beginning' } as const
 
-export const topicNames = async ({ client }: Stage) =>
+export const topicNames = async ({ client }: Shop) =>
   (await client.admin.listTopics()).map(({ name }) => name).toSorted()
 
 export const expectStoppedAtOnce = (
   by: 'close' | 'dispose' | 'signal' | 'aborted before' | 'client',
 ): Promise<void> =>
-  staged({}, async (stage, sim) => {
+  withShop({}, async (shop, sim) => {
     const [client, controller] = [sim.client(), new AbortController()]
     if (by === 'aborted before') controller.abort()
     const worker = ordersOf({ client }).consume('billing', () => {}, {
@@ -23,5 +24,5 @@ export const expectStoppedAtOnce = (
     else controller.abort()
     await worker.done
     await sim.sleep(5_000)
-    expect(await topicNames(stage)).toEqual(['orders', 'refunds'])
+    expect(await topicNames(shop)).toEqual(['orders', 'refunds'])
   })()

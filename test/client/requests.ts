@@ -1,40 +1,8 @@
-// A cluster on virtual time for tests of transactions, and a way to delay or lose single requests.
+// A way to count, delay or lose single requests of all clients.
 
 import { onTestFinished } from 'vitest'
-import {
-  type Client,
-  type IsolationLevel,
-  type ProducerRecord,
-  text,
-  VltavaError,
-} from '../../../src/index.ts'
-import { Connection } from '../../../src/io/net/connection.ts'
-import { toArray } from '../../support/promises.ts'
-import { staged } from '../groups/stage.ts'
-
-export const withTransactions: typeof staged = (options, scenario) =>
-  staged(
-    { ...options, settings: { 'transaction.state.log.num.partitions': 1, ...options.settings } },
-    scenario,
-  )
-
-export const refund = (value: string, partition = 0): ProducerRecord => ({
-  topic: 'refunds',
-  partition,
-  value,
-})
-
-export const textTopic = (client: Client, name: string) => client.topic(name, { value: text() })
-
-/** The values of a topic, partition by partition. */
-export async function valuesOf(
-  client: Client,
-  topic = 'refunds',
-  isolation: IsolationLevel = 'read_committed',
-): Promise<string[]> {
-  const records = await toArray(textTopic(client, topic).records({ follow: false, consumer: { isolation } }))
-  return records.toSorted((a, b) => a.partition - b.partition).map(({ value }) => value)
-}
+import { VltavaError } from '../../src/index.ts'
+import { Connection } from '../../src/io/net/connection.ts'
 
 type Interceptor = (send: () => Promise<unknown>, body: Readonly<Record<string, unknown>>) => Promise<unknown>
 

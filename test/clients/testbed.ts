@@ -45,7 +45,7 @@ const QUICK_UPLOADS = {
   'remote.log.manager.task.interval.ms': '100',
 }
 
-export interface StageOptions {
+export interface TestbedOptions {
   readonly records: number
   /** The deadline of each step: against hangs, not a measure of speed. */
   readonly stepMs: number
@@ -57,7 +57,7 @@ export interface StageOptions {
   readonly hasStore?: boolean
 }
 
-export class Stage {
+export class Testbed {
   readonly records: number
   readonly cluster: LocalCluster
   readonly programs: Programs
@@ -73,7 +73,7 @@ export class Stage {
   private constructor(
     cluster: LocalCluster,
     kafkaPorts: readonly number[],
-    options: StageOptions & { readonly auth: Auth | null },
+    options: TestbedOptions & { readonly auth: Auth | null },
   ) {
     this.cluster = cluster
     this.programs = new Programs((error) => this.#failure.abort(error), options.verbose)
@@ -87,17 +87,17 @@ export class Stage {
     process.on('exit', this.#destroy)
   }
 
-  static async create(options: StageOptions): Promise<Stage> {
+  static async create(options: TestbedOptions): Promise<Testbed> {
     const { brokers } = options
     const [ports, kafkaPorts] = [await freePorts(brokers), await freePorts(brokers)]
     const dataDir = mkdtempSync(join(tmpdir(), 'vltava-clients-'))
     const cluster = LocalCluster.create({ dataDir, brokers, ports })
-    if (!options.isLocked) return new Stage(cluster, kafkaPorts, { ...options, auth: null })
+    if (!options.isLocked) return new Testbed(cluster, kafkaPorts, { ...options, auth: null })
     cluster.useTls()
     enableAuth(dataDir)
-    return new Stage(cluster, kafkaPorts, {
+    return new Testbed(cluster, kafkaPorts, {
       ...options,
-      auth: await clusterSecretAuth(secretFilePath(dataDir), 'the stage'),
+      auth: await clusterSecretAuth(secretFilePath(dataDir), 'the testbed'),
     })
   }
 

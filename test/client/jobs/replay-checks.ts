@@ -1,6 +1,8 @@
+// What the quick and the slow tests of replayed jobs share.
+
 import { expect } from 'vitest'
 import { PermanentError } from '../../../src/index.ts'
-import { queue, run } from './stage.ts'
+import { queue, run } from './job-queue.ts'
 
 type World = Parameters<Parameters<typeof run>[0]>[0]
 

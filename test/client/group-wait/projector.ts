@@ -1,7 +1,10 @@
+// A worker to wait for, and what the tests of such waits expect.
+
 import type { WorkerHandler, WorkerOptions } from '../../../src/index.ts'
 import type { Simulation } from '../../../src/testing/index.ts'
 import { failure } from '../../support/promises.ts'
-import { type Requests, textTopic } from '../transactions/stage.ts'
+import type { Requests } from '../requests.ts'
+import { textTopic } from '../shop.ts'
 
 /** Far below the heartbeat interval and the length of a poll, so only a notification gets a wait done in this virtual time. */
 export const AT_ONCE = { timeout: '300ms' } as const

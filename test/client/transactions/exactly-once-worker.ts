@@ -1,3 +1,5 @@
+// A worker that writes a refund for each order, exactly once.
+
 import type {
   Client,
   ExactlyOnceHandler,
@@ -5,7 +7,7 @@ import type {
   Worker,
   WorkerOptions,
 } from '../../../src/index.ts'
-import { refund, textTopic } from './stage.ts'
+import { refund, textTopic } from '../shop.ts'
 
 export const copyOffset: ExactlyOnceHandler<string> = ({ offset, partition, tx }) =>
   tx.send(refund(String(offset), partition))

@@ -1,12 +1,37 @@
-// A topic `t` with a key index, whose group `g` fails every record.
+// A cluster with the indexed topic `t`, whose disks can be searched for what should be erased.
 
 import { onTestFinished } from 'vitest'
-import { PermanentError, text } from '../../../src/index.ts'
+import { PermanentError, type Topic, text } from '../../../src/index.ts'
 import type { MemoryFileSystem } from '../../../src/io/storage/files/memory-file-system.ts'
 import { failureHeaders } from '../../../src/model/queues/dead-letter-format.ts'
-import { startCluster } from '../../../src/testing/index.ts'
+import { type StartClusterOptions, startCluster, type TestCluster } from '../../../src/testing/index.ts'
 import { filesContaining } from '../../io/storage/file-search.ts'
 import { toArray } from '../../support/promises.ts'
+
+export const valuesOf = async <Value>(topic: Topic<Value>, keys?: string[]) =>
+  (await toArray(topic.records({ follow: false, keys }))).map(({ value }) => value)
+
+async function startIndexed(
+  options: StartClusterOptions & { readonly brokers: number },
+  configs: Record<string, string>,
+  clientOptions?: Parameters<TestCluster['client']>[0],
+) {
+  const cluster = await startCluster(options)
+  onTestFinished(() => cluster.stop())
+  const client = cluster.client(clientOptions)
+  const topic = client.topic('t', { value: text() })
+  await topic.create({ partitions: 1, configs: { 'key.index': 'true', ...configs } })
+  const nodeIds = Array.from({ length: options.brokers }, (_, i) => i + 1)
+  const search = (value: string): string[] =>
+    nodeIds.flatMap((id) => filesContaining(cluster.fileSystem(id) as MemoryFileSystem, '/data', [value]))
+  return { cluster, client, topic, nodeIds, search }
+}
+
+/** One broker, whose topic keeps its records for ever. */
+export async function start(configs = {}, settings: StartClusterOptions['settings'] = {}) {
+  const started = await startIndexed({ brokers: 1, settings }, { 'retention.ms': '-1', ...configs })
+  return { ...started, withTombstones: started.client.topic('t', { value: text(), tombstones: true }) }
+}
 
 interface Position {
   readonly topic: string
@@ -15,6 +40,7 @@ interface Position {
   readonly timestampMs: number
 }
 
+/** The group `g` fails every record of the topic. */
 export async function startLetters({
   kind = 'work' as 'work' | 'consume',
   deadLetterTopic = 'dlq.t.g',
@@ -22,23 +48,19 @@ export async function startLetters({
   configs = {} as Record<string, string>,
   worker: hasWorker = true,
 } = {}) {
-  const cluster = await startCluster({ brokers })
-  onTestFinished(() => cluster.stop())
-  const client = cluster.client({ log: null })
-  const topic = client.topic('t', { value: text() })
-  await topic.create({ partitions: 1, configs: { 'key.index': 'true', ...configs } })
+  const { cluster, client, topic, nodeIds, search } = await startIndexed({ brokers }, configs, { log: null })
   const refuse = ({ key, value }: { key: string | null; value: string }): never => {
     throw new PermanentError(value === 'later' ? 'refused' : `error of ${key}`)
   }
   const worker = hasWorker ? topic[kind as 'consume']('g', refuse, { deadLetter: deadLetterTopic }) : null
   if (worker === null) await client.topic(deadLetterTopic, { value: text() }).create({ partitions: 1 })
   await worker?.ready()
-  const nodeIds = Array.from({ length: brokers }, (_, i) => i + 1)
   return {
     cluster,
     client,
     topic,
     worker,
+    search,
     /** Resolves once each key has a dead letter, in this order. */
     fail: async (keys: readonly string[]): Promise<Position[]> => {
       const sent: Position[] = []
@@ -70,7 +92,5 @@ export async function startLetters({
         await cluster.whenReady()
       }
     },
-    search: (value: string): string[] =>
-      nodeIds.flatMap((id) => filesContaining(cluster.fileSystem(id) as MemoryFileSystem, '/data', [value])),
   }
 }

@@ -26,7 +26,7 @@ export interface SampleOptions {
   readonly append?: string
 }
 
-export interface Stage {
+export interface Sandbox {
   readonly text: string
   readonly cluster: TestCluster
   readonly client: Client
@@ -40,7 +40,7 @@ export interface Stage {
   readonly run: (options?: SampleOptions) => Promise<RunningSample>
 }
 
-export type Check = (stage: Stage) => Promise<void>
+export type Check = (sandbox: Sandbox) => Promise<void>
 
 /** The ports of `vltava cluster up`, on this machine or on a host that stands for the reader's own. */
 const ADDRESS = /^(wss?:\/\/)?(127\.0\.0\.1|localhost|[\w-]+\.example\.com):710[123]$/
