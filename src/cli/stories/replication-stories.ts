@@ -246,8 +246,12 @@ const OLD_LEADER_WRITE_WAIT_MS = 500
 export const splitBrainScenario: DemoScenario = {
   name: 'split-brain',
   summary: 'A replaced leader comes back, believes that it leads, and tries to write.',
-  // Use the production session timeout, so that the controller fences the isolated leader.
-  settings: { 'broker.session.timeout.ms': 3_000 },
+  settings: {
+    // Use the production session timeout, so that the controller fences the isolated leader.
+    'broker.session.timeout.ms': 3_000,
+    // The leader's lease grows with this timeout. The usual 5 s can be over on a busy machine before Alice writes, and it would refuse her.
+    'controller.quorum.election.timeout.ms': 30_000,
+  },
   run: runSplitBrain,
   manualSteps: {
     purpose: 'freeze a leader until another one takes a write, then wake it.',

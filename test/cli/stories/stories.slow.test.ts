@@ -84,6 +84,19 @@ const DEFECTS: Readonly<Record<string, readonly [(stage: DemoScenarioCluster) =>
 describe.concurrent('vltava demo <story>', () => {
   const names = DEMO_SCENARIOS.map(({ name }) => name)
 
+  it('split-brain: a slow machine spends seconds after the election -> the old leader still writes, and the verdict holds', async ({
+    expect,
+  }) => {
+    const story = findScenarioByName('split-brain')
+    const run: DemoScenario['run'] = (stage) => {
+      const whenInSync = stage.whenInSync.bind(stage)
+      stage.whenInSync = (ids) => whenInSync(ids).then(() => (ids === undefined ? ids : stage.sleep(3_000)))
+      return story.run(stage)
+    }
+    const { code, text } = await capture((terminal) => runDemoScenario({ ...story, run }, terminal))
+    expect(code, text).toBe(0)
+  })
+
   it.for(names)('%s: as it is -> the verdict holds, on one screen', async (name, { expect }) => {
     const { code, text } = await demo(name)
     expect(code, text).toBe(0)
