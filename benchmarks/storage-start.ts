@@ -93,7 +93,7 @@ async function makeData(path: string, partitions: number): Promise<void> {
   const offsets = Array.from({ length: partitions }, (_, i) => [`${TOPIC_ID}/${i}`, end])
   for (const name of ['recovery-points', 'high-watermarks']) {
     const fileSystem = new NodeFileSystem()
-    await new AtomicFile({ fileSystem, cpu, path: join(path, name), format: name, version: 1 }).write(offsets)
+    await new AtomicFile({ fileSystem, cpu }, join(path, name), name, 1).write(offsets)
   }
 }
 

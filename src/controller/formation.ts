@@ -360,12 +360,7 @@ export class FormationFile {
   readonly #file: AtomicFile
 
   constructor(environment: ControllerEnvironment, metadataPath: string) {
-    this.#file = new AtomicFile({
-      ...environment,
-      path: joinPath(metadataPath, 'formation'),
-      format: 'formation',
-      version: 1,
-    })
+    this.#file = new AtomicFile(environment, joinPath(metadataPath, 'formation'), 'formation', 1)
   }
 
   /** Returns null if the file is absent. Throws STORAGE_ERROR if it is unreadable, since this node then cannot know whether it may vote. */

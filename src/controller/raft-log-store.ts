@@ -201,12 +201,7 @@ export class HardStateFile {
   readonly #file: AtomicFile
 
   constructor(environment: ControllerEnvironment, metadataPath: string) {
-    this.#file = new AtomicFile({
-      ...environment,
-      path: joinPath(metadataPath, 'hard-state'),
-      format: 'hard-state',
-      version: 1,
-    })
+    this.#file = new AtomicFile(environment, joinPath(metadataPath, 'hard-state'), 'hard-state', 1)
   }
 
   /** Writes the initial hard state (term 0, no vote) if the file is missing. Call it before the node joins the quorum. */

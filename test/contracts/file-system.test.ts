@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts'
 import { StorageFailure } from '../../src/io/storage/files/disk-health.ts'
-import { FlushLimiter, guardFileSystemFsyncs } from '../../src/io/storage/files/fsync-guarded-file-system.ts'
+import { guardFileSystemFsyncs } from '../../src/io/storage/files/fsync-guarded-file-system.ts'
 import { MemoryFileSystem } from '../../src/io/storage/files/memory-file-system.ts'
 import { NodeFileSystem } from '../../src/io/storage/files/node-file-system.ts'
 import { HEALTHY_DISK, SimulatedDisk } from '../../src/testing/simulation/simulated-disk.ts'
@@ -37,8 +37,7 @@ fileSystemContract(
 )
 
 fileSystemContract('memory, guarded', async () => {
-  const guard = { failure: new StorageFailure(), limiter: new FlushLimiter(1) }
-  const fileSystem = guardFileSystemFsyncs(new MemoryFileSystem(), guard)
+  const fileSystem = guardFileSystemFsyncs(new MemoryFileSystem(), new StorageFailure(), 1)
   await fileSystem.makeDirectory('/data')
   return { fileSystem, directory: '/data' }
 })

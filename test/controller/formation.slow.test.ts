@@ -389,5 +389,5 @@ describe('answers of voters that contradict each other', () => {
 
 function fileOf(fileSystem: MemoryFileSystem, format: string, version: number): AtomicFile {
   const path = `/data/metadata/${format}`
-  return new AtomicFile({ fileSystem, cpu: createNodeCpu(null), path, format, version })
+  return new AtomicFile({ fileSystem, cpu: createNodeCpu(null) }, path, format, version)
 }

@@ -80,7 +80,7 @@ export class CopyCheck {
       if (path !== null) copies.push({ topic: replica.topic, reason: 'other-file', path })
     }
     if (copies.length === 0 && holders.length + former.length > 0) {
-      await this.#context.directory.checkpointJournal()
+      await this.#context.directory.journal.checkpoint()
       for (const replica of former) replicas.forget(replica)
     }
     // One entry for each topic keeps the response small.
@@ -108,7 +108,7 @@ export class CopyCheck {
       const copy = await this.#checkInternalTopic(topic, untilMs)
       if (copy !== null) copies.push(copy)
       else {
-        await this.#context.directory.checkpointJournal()
+        await this.#context.directory.journal.checkpoint()
         // If `untilMs` is still in the future, more records can be written before it, so the result is not cached.
         if (hasPassed) this.#cleanUntilMs.set(topic, untilMs)
       }

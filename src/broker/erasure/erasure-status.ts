@@ -227,7 +227,7 @@ class ErasureStatus {
       : await findStrayCopy(directory, { ...check, isReplica })
     if (path !== null) return { reason: 'other-file', path }
     if ((this.#wipedBelow.get(image) ?? 0) <= check.offset) {
-      await directory.checkpointJournal()
+      await directory.journal.checkpoint()
       this.#wipedBelow.set(image, doneBelow)
     }
     return { reason: null, path: null }

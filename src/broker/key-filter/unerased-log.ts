@@ -87,7 +87,7 @@ export class UnerasedLog implements Replica {
     start: ReadRequest & { readonly erasedBelow: Offset; readonly truncations: number },
   ): Promise<UnerasedRead> {
     const replica = this.#replica
-    const { cpu } = this.log.files.segments.context
+    const { cpu } = this.log.context
     let opened: ErasableKeys | undefined
     // Most logs have no pending marker, and their batches are then not opened.
     const filter = {
@@ -119,7 +119,7 @@ export class UnerasedLog implements Replica {
       bytes.set(batch, at)
       at += batch.length
     }
-    this.log.files.readBuffers.recycle(result.batches)
+    this.log.context.readBuffers.recycle(result.batches)
     return { ...result, batches: [bytes], checkedBelow }
   }
 }
@@ -229,7 +229,7 @@ async function extendRange(
           if (isErasureMarker(part, at)) return
           range.endOffset = nextOffsetOf(part, at)
         }
-      replica.log.files.readBuffers.recycle(batches)
+      replica.log.context.readBuffers.recycle(batches)
     }
   } catch (thrown) {
     asReadError(thrown)

@@ -135,7 +135,7 @@ export class KeyChecker {
         atLeastOneBatch: true,
       })
       const found = findMisplacedKey(batches, offset, { partition, partitionsCount }, cpu)
-      log.files.readBuffers.recycle(batches)
+      log.context.readBuffers.recycle(batches)
       // `found` is a misplaced record, or else the offset at which to continue.
       if (typeof found !== 'number') return found
       if (found === offset) break

@@ -190,7 +190,7 @@ export class KeyLookup {
       const record = cursor.bytes.subarray(cursor.recordPosition, cursor.recordEnd)
       return found(withRecords(batch, [record], 1))
     } finally {
-      replica.log.files.readBuffers.recycle(batches)
+      replica.log.context.readBuffers.recycle(batches)
     }
   }
 }

@@ -108,7 +108,7 @@ function countMissing({ log }: Replica, batch: Uint8Array, fromOffset: Offset, e
   const [baseOffset, nextOffset] = [baseOffsetOf(batch, 0), nextOffsetOf(batch, 0)]
   const missing = nextOffset - baseOffset - recordsCountOf(batch, 0)
   if (missing === 0 || (fromOffset === baseOffset && endOffset === nextOffset)) return missing
-  const cursor = new RecordCursor(batch, decompressRecords(batch, log.files.segments.context.cpu))
+  const cursor = new RecordCursor(batch, decompressRecords(batch, log.context.cpu))
   let count = endOffset - fromOffset
   while (cursor.next()) if (fromOffset <= cursor.offset && cursor.offset < endOffset) count--
   return count
@@ -293,7 +293,7 @@ class Walker {
     }
     if (recordsCount === 0 || (fromOffset <= baseOffset && nextOffset === endOffset && recordsCount < count))
       return { offset: endOffset, records: recordsCount }
-    const { cpu } = this.#replica.log.files.segments.context
+    const { cpu } = this.#replica.log.context
     const cursor = new RecordCursor(batch, decompressRecords(batch, cpu))
     let records = 0
     while (cursor.next() && cursor.offset < endOffset)

@@ -49,7 +49,7 @@ async function firstUnerasedMatch(
     atLeastOneBatch: true,
     waitsForStore: true,
   })
-  const { cpu } = replica.log.files.segments.context
+  const { cpu } = replica.log.context
   let endOffset = startOffset
   for (const part of batches)
     for (let at = 0; at < part.length; at += batchSizeOf(part, at)) {

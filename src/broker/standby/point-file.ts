@@ -30,7 +30,7 @@ export class PointFile {
 
   constructor({ cpu }: Pick<FileDependencies, 'cpu'>, directory: Directory) {
     const { fileSystem, path } = directory
-    this.#file = new AtomicFile({ fileSystem, cpu, path: joinPath(path, NAME), format: NAME, version: 1 })
+    this.#file = new AtomicFile({ fileSystem, cpu }, joinPath(path, NAME), NAME, 1)
     this.#directory = directory
     this.copies = new PointCopies(directory, cpu)
   }

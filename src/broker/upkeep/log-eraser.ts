@@ -291,6 +291,6 @@ async function abortedBatchEnd(
   const [batch] = parts
   const isAborted = batch !== undefined && new AbortedBatches(around).transactionOf(batch, 0) !== undefined
   const endOffset = isAborted ? nextOffsetOf(batch, 0) : null
-  log.files.readBuffers.recycle(parts)
+  log.context.readBuffers.recycle(parts)
   return endOffset
 }

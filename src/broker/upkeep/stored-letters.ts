@@ -74,7 +74,7 @@ export async function readLetters(
       const batch = part.subarray(position, position + sizeBytes)
       chunk.nextOffset = nextOffsetOf(batch, 0)
       chunk.sizeBytes += sizeBytes
-      const decompressed = decompressStoredBatch(batch, log.files.segments.context.cpu)
+      const decompressed = decompressStoredBatch(batch, log.context.cpu)
       if (isControl(batch, 0) || decompressed instanceof VltavaError) return
       chunk.sizeBytes += decompressed?.length ?? 0
       for (const cursor = new RecordCursor(batch, decompressed); cursor.next(); ) {
@@ -87,7 +87,7 @@ export async function readLetters(
         }
       }
     })
-  log.files.readBuffers.recycle(parts)
+  log.context.readBuffers.recycle(parts)
   return chunk
 }
 
@@ -96,7 +96,7 @@ export function sourcesOfLetter(log: PartitionLog, topic: LetterTopic, record: R
   const stored = {
     topic: topic.name,
     key: record.key(),
-    headers: record.headers(log.files.segments.context.cpu),
+    headers: record.headers(log.context.cpu),
   }
   return parseCopies(stored, topic.hasKeyIndex)
 }

@@ -41,6 +41,7 @@ import { JournalManager } from './directory/journal-manager.ts'
 import type { Tail } from './directory/log-copies.ts'
 import { type DeletedPartition, LogCreator, TopicDirectories } from './directory/topic-directories.ts'
 import { DelayedRemovals } from './files/delayed-removals.ts'
+import type { DirectoryContext } from './files/directory-context.ts'
 import {
   DISK_SPACE_SETTINGS_DEFAULT,
   DiskMeter,
@@ -61,9 +62,9 @@ import {
   makeDurableDirectory,
   syncAncestors,
 } from './files/file-system.ts'
-import { FlushLimiter, guardFileSystemFsyncs } from './files/fsync-guarded-file-system.ts'
-import { JOURNAL_SETTINGS_DEFAULT, type JournalSettings, type JournalStats } from './journal/journal.ts'
-import { LOG_SETTINGS_DEFAULT, type LogObserver, type LogSettings } from './partition-log/log-context.ts'
+import { guardFileSystemFsyncs } from './files/fsync-guarded-file-system.ts'
+import { JOURNAL_SETTINGS_DEFAULT, type Journal, type JournalSettings } from './journal/journal.ts'
+import { LOG_SETTINGS_DEFAULT, type LogSettings } from './partition-log/log-context.ts'
 import { type LogEnvironment, type OpenLogOptions, openLog } from './partition-log/log-loader.ts'
 import type { PartitionLog } from './partition-log/partition-log.ts'
 import { ReadBuffers } from './segment/read-buffers.ts'
@@ -116,10 +117,8 @@ export interface LogDirectoryOptions {
   readonly onFailure: (error: unknown) => void
 }
 
-interface OpenPartitionOptions extends Pick<OpenLogOptions, 'remoteRange'> {
+interface OpenPartitionOptions extends Pick<OpenLogOptions, 'settings' | 'observer' | 'remoteRange'> {
   readonly create: boolean
-  readonly settings: LogSettings
-  readonly observer?: LogObserver
 }
 
 /** A high queue limit, because a starting broker may create all its partitions at once. */
@@ -128,63 +127,66 @@ const QUEUED_DIRECTORY_CHANGES_MAX = 1_000_000
 const METADATA_LOG: TopicPartition = { topicId: 'metadata', partition: 0 }
 
 export class LogDirectory {
-  readonly #options: LogDirectoryOptions
-  readonly #environment: LogEnvironment
-  readonly #lock: DirectoryLock
-  readonly #files: DirectoryFiles
-  readonly #diskSpace: DiskSpaceMonitor
-  readonly #journalManager: JournalManager
-  readonly #logCreator: LogCreator
-  readonly #partitionsOnDisk = new Map<PartitionKey, TopicPartition>()
-  readonly #openLogs: Map<PartitionKey, PartitionLog>
-  readonly #openingPartitions = new Set<PartitionKey>()
-  /** The logs that this process has closed. After a clean close, the recovery point equals the log end offset. */
-  readonly #closedLogs = new Map<PartitionKey, { settings: LogSettings; isClean: boolean }>()
-  /** Serializes meta.json updates and directory creation and removal: the partitions of a topic share a parent. */
-  readonly #directoryChangeQueue = new SerialExecutor(QUEUED_DIRECTORY_CHANGES_MAX)
-  /** The broker epoch of the previous run; null if that did not shut down cleanly, or was not a broker. */
-  readonly cleanShutdownBrokerEpoch: BrokerEpoch | null
+  readonly path: string
+  readonly journal: Journal
   readonly topicDirectories: TopicDirectories
   readonly meter: DiskMeter
   onClusterJoined: () => void = () => {}
+  readonly #context: DirectoryContext & LogEnvironment
+  readonly #lock: DirectoryLock
+  readonly #files: DirectoryFiles
+  readonly #journalManager: JournalManager
+  readonly #logCreator: LogCreator
+  readonly #openLogs = new Map<PartitionKey, PartitionLog>()
+  readonly #openingPartitions = new Set<PartitionKey>()
+  /** The logs that this process has closed. After a clean close, the recovery point equals the log end offset. */
+  readonly #closedLogs = new Map<PartitionKey, { settings: LogSettings; isClean: boolean }>()
 
-  private constructor(parts: {
-    readonly options: LogDirectoryOptions
-    readonly environment: LogEnvironment
-    readonly topics: TopicDirectories
-    readonly lock: DirectoryLock
-    readonly meter: DiskMeter
-    readonly files: DirectoryFiles
-    readonly diskSpace: DiskSpaceMonitor
-    readonly cleanShutdownBrokerEpoch: BrokerEpoch | null
-    readonly logs: Map<PartitionKey, PartitionLog>
-    readonly found: readonly TopicPartition[]
-  }) {
-    this.#options = parts.options
-    this.#environment = parts.environment
-    this.topicDirectories = parts.topics
-    this.#lock = parts.lock
-    this.meter = parts.meter
-    this.#files = parts.files
-    this.#diskSpace = parts.diskSpace
-    this.#openLogs = parts.logs
-    this.cleanShutdownBrokerEpoch = parts.cleanShutdownBrokerEpoch
-    this.#journalManager = new JournalManager({
-      ...parts.environment,
-      path: parts.options.path,
-      settings: parts.options.settings.journal,
-      unpooledFileSystem: parts.lock.fileSystem,
-      diskSpace: parts.diskSpace,
-      setHasJournal: (hasJournal) => this.#setHasJournal(hasJournal),
+  /** Touches no file. */
+  private constructor(
+    options: LogDirectoryOptions,
+    lock: DirectoryLock,
+    meter: DiskMeter,
+    failure: StorageFailure,
+  ) {
+    const { path, cpu, clock, log, random, settings } = options
+    const guarded = guardFileSystemFsyncs(lock.fileSystem, failure, settings.flushesMax)
+    const fileSystem = new FilePool(guarded, settings.openFilesMax, log)
+    const removals = new DelayedRemovals(clock, log, (): boolean => diskSpace.rejectionReason !== null)
+    const onFull = (): void => removals.removeAllNow()
+    const diskSpace = new DiskSpaceMonitor({
+      ...options,
+      fileSystem,
+      failure,
+      settings: settings.disk,
+      onFull,
     })
-    this.#logCreator = new LogCreator({
-      files: parts.files,
-      topics: parts.topics,
-      directoryChangeQueue: this.#directoryChangeQueue,
-      partitionsOnDisk: this.#partitionsOnDisk,
-    })
-    for (const found of parts.found)
-      this.#partitionsOnDisk.set(partitionKey(found.topicId, found.partition), found)
+    const tailCacheBudget = new TailCacheBudget(settings.tailCacheBytes, options.receiveBuffers)
+    this.#context = {
+      path,
+      fileSystem,
+      unpooledFileSystem: lock.fileSystem,
+      cpu,
+      clock,
+      random,
+      log,
+      failure,
+      diskSpace,
+      changeQueue: new SerialExecutor(QUEUED_DIRECTORY_CHANGES_MAX),
+      removals,
+      cache: new SegmentCache(settings.openSegmentsMax, log, settings.indexMaxBytes),
+      tailCacheBudget,
+      readBuffers: new ReadBuffers(tailCacheBudget),
+      producerBudget: new ProducerBudget(settings.producerStateBytes),
+    }
+    this.path = path
+    this.meter = meter
+    this.#lock = lock
+    this.#files = new DirectoryFiles(this.#context, this.#openLogs)
+    this.topicDirectories = new TopicDirectories(this.#context)
+    this.#logCreator = new LogCreator(this.#context, this.#files, this.topicDirectories)
+    this.#journalManager = new JournalManager(this.#context, settings.journal, this.#files)
+    this.journal = this.#journalManager.journal
   }
 
   /**
@@ -193,7 +195,7 @@ export class LogDirectory {
    * UNSUPPORTED_VERSION if a newer release wrote it, STORAGE_ERROR if meta.json is lost.
    */
   static async open(options: LogDirectoryOptions): Promise<LogDirectory> {
-    const { path, cpu, clock, log, random, settings, nodeId } = options
+    const { path, clock, log, nodeId } = options
     await options.fileSystem.makeDirectory(path)
     await syncAncestors(options.fileSystem, path)
     const failure = new StorageFailure()
@@ -205,43 +207,18 @@ export class LogDirectory {
     const meter = new DiskMeter(clock)
     const timed = meter.wrap(options.fileSystem)
     const lock = await DirectoryLock.acquire({ ...options, fileSystem: timed, directory: path, onLost })
-    const limiter = new FlushLimiter(settings.flushesMax)
-    const guarded = guardFileSystemFsyncs(lock.fileSystem, { failure, limiter })
-    const fileSystem = new FilePool({ fileSystem: guarded, openFilesMax: settings.openFilesMax, log })
     try {
-      const logs = new Map<PartitionKey, PartitionLog>()
-      const files = new DirectoryFiles({ fileSystem, cpu, path, log, failure, logs })
-      const topics = new TopicDirectories({ fileSystem, path: joinPath(path, 'topics'), random, log })
-      await files.loadMeta(nodeId, random)
-      const cleanShutdownBrokerEpoch = await files.consumeCleanShutdownMarker()
-      await files.load()
-      const { partitions: found, deleted } = await topics.scan()
-      const removals = new DelayedRemovals(clock, log, (): boolean => diskSpace.rejectionReason !== null)
-      const onFull = (): void => removals.removeAllNow()
-      const diskSpace = new DiskSpaceMonitor({
-        ...options,
-        fileSystem,
-        failure,
-        settings: settings.disk,
-        onFull,
-      })
-      const tailCacheBudget = new TailCacheBudget(settings.tailCacheBytes, options.receiveBuffers)
-      const environment: LogEnvironment = {
-        fileSystem,
-        cpu,
-        clock,
-        log,
-        failure,
-        removals,
-        cache: new SegmentCache(settings.openSegmentsMax, log, settings.indexMaxBytes),
-        tailCacheBudget,
-        readBuffers: new ReadBuffers(tailCacheBudget),
-        producerBudget: new ProducerBudget(settings.producerStateBytes),
-      }
-      const parts = { options, environment, topics, lock, meter, files, diskSpace, logs, found }
-      const directory = new LogDirectory({ ...parts, cleanShutdownBrokerEpoch })
-      await directory.#recoverJournal()
-      await diskSpace.start()
+      const directory = new LogDirectory(options, lock, meter, failure)
+      const topics = directory.topicDirectories
+      await directory.#files.loadMeta(nodeId)
+      await directory.#files.consumeCleanShutdownMarker()
+      await directory.#files.load()
+      const deleted = await topics.scan()
+      const logDirectories = new Map(
+        [...topics.partitions].map(([key, found]) => [key, topics.pathOf(found)]),
+      )
+      await directory.#journalManager.recover(logDirectories)
+      await directory.#context.diskSpace.start()
       for (const leftover of deleted) directory.#removeLater(leftover)
       return directory
     } catch (error) {
@@ -250,8 +227,9 @@ export class LogDirectory {
     }
   }
 
-  get path(): string {
-    return this.#options.path
+  /** The broker epoch of the previous run; null if that did not shut down cleanly, or was not a broker. */
+  get cleanShutdownBrokerEpoch(): BrokerEpoch | null {
+    return this.#files.cleanShutdownBrokerEpoch
   }
 
   /** For files that others keep in this directory. It refuses changes once the lock is lost. */
@@ -260,7 +238,7 @@ export class LogDirectory {
   }
 
   get readBuffers(): ReadBuffers {
-    return this.#environment.readBuffers
+    return this.#context.readBuffers
   }
 
   get memory(): {
@@ -269,18 +247,14 @@ export class LogDirectory {
     readonly producers: ProducerBudget
     readonly journal: MemoryUse
   } {
-    const { tailCacheBudget, cache, producerBudget } = this.#environment
-    const journal = this.#journalManager.journal.memory
+    const { tailCacheBudget, cache, producerBudget } = this.#context
+    const journal = this.journal.memory
     return { tailCache: tailCacheBudget, indexes: cache.indexBudget, producers: producerBudget, journal }
   }
 
-  /** Whether a journal file exists that is not in use, so that `checkpointJournal` does not wipe it. */
+  /** Whether a journal file exists that is not in use, so that `journal.checkpoint` does not wipe it. */
   get hasUnusedJournal(): boolean {
-    return this.#files.meta.hasJournal && !this.#journalManager.journal.isStarted
-  }
-
-  get journalStats(): JournalStats {
-    return this.#journalManager.journal.stats
+    return this.#files.meta.hasJournal && !this.journal.isStarted
   }
 
   get clusterId(): ClusterId | null {
@@ -320,29 +294,29 @@ export class LogDirectory {
 
   /** Disk space as of the last check; null if unknown. */
   get space(): DiskSpace | null {
-    return this.#diskSpace.space
+    return this.#context.diskSpace.space
   }
 
   /** How much can be appended before the disk counts as full; null if it is unknown. */
   get spareBytes(): number | null {
-    return this.#diskSpace.spareBytes
+    return this.#context.diskSpace.spareBytes
   }
 
   /** The free space, as the placement of replicas needs it; undefined if it is unknown. */
   get diskReport(): DiskReport | undefined {
-    const { roomBytes } = this.#diskSpace
+    const { roomBytes } = this.#context.diskSpace
     if (roomBytes === null) return undefined
     const state = { isLow: this.isDiskSpaceLow, isFull: this.readOnlyReason !== null }
     return { roomBytes: Math.min(roomBytes, Number.MAX_SAFE_INTEGER), ...state }
   }
 
   get isDiskSpaceLow(): boolean {
-    return this.#diskSpace.isAboveWarningLevel
+    return this.#context.diskSpace.isAboveWarningLevel
   }
 
   /** Why appends are rejected for lack of space; null while they are accepted. */
   get readOnlyReason(): string | null {
-    return this.#diskSpace.rejectionReason
+    return this.#context.diskSpace.rejectionReason
   }
 
   /** Gives the meter a test write to time. It bypasses the limit on concurrent fsyncs, whose queue says nothing about the disk. */
@@ -350,7 +324,7 @@ export class LogDirectory {
     try {
       await writeDiskProbe(this.fileSystem, this.path)
     } catch (error) {
-      if (!isOperatorFixable(error)) this.#environment.failure.markFailed(error)
+      if (!isOperatorFixable(error)) this.#context.failure.markFailed(error)
     }
   }
 
@@ -362,7 +336,7 @@ export class LogDirectory {
   async adoptClusterId(clusterId: ClusterId): Promise<void> {
     this.expectClusterId(clusterId)
     // The broker and the controller of one node may call this concurrently.
-    await this.#directoryChangeQueue.run(async () => {
+    await this.#context.changeQueue.run(async () => {
       this.expectClusterId(clusterId)
       if (this.clusterId !== null) return
       await this.#files.writeMeta({ ...this.#files.meta, clusterId })
@@ -371,7 +345,7 @@ export class LogDirectory {
   }
 
   setRecovery(recovery: DirectoryRecovery): Promise<void> {
-    return this.#directoryChangeQueue.run(() => this.#files.writeMeta({ ...this.#files.meta, recovery }))
+    return this.#context.changeQueue.run(() => this.#files.writeMeta({ ...this.#files.meta, recovery }))
   }
 
   /**
@@ -379,7 +353,7 @@ export class LogDirectory {
    * recovery that is at least as late.
    */
   adoptRecovery(recoveryId: string): Promise<void> {
-    return this.#directoryChangeQueue.run(async () => {
+    return this.#context.changeQueue.run(async () => {
       const isLater = generationOf(recoveryId) > generationOf(this.recovery?.recoveryId ?? null)
       if (isLater && this.clusterId === null)
         await this.#files.writeMeta({ ...this.#files.meta, recovery: { recoveryId, stage: 'done' } })
@@ -396,10 +370,10 @@ export class LogDirectory {
       const { meta } = this.#files
       if (metadataVersion <= meta.metadataVersion) return
       await this.#files.writeMeta({ ...meta, metadataVersion })
-      this.#options.log.info('metadata-version-raised', { metadataVersion })
+      this.#context.log.info('metadata-version-raised', { metadataVersion })
     }
-    this.#directoryChangeQueue.run(persist).catch((error: unknown) => {
-      this.#options.log.warn('metadata-version-not-noted', { metadataVersion, error })
+    this.#context.changeQueue.run(persist).catch((error: unknown) => {
+      this.#context.log.warn('metadata-version-not-noted', { metadataVersion, error })
     })
   }
 
@@ -409,11 +383,6 @@ export class LogDirectory {
    */
   enableJournal(): Promise<void> {
     return this.#journalManager.enable()
-  }
-
-  /** Moves all journaled records into their segments, durably, and wipes them from the journal. The journal also does this by itself. */
-  checkpointJournal(): Promise<void> {
-    return this.#journalManager.journal.checkpoint()
   }
 
   /** Call once the broker has copied all its partitions. The next checkpoint stores this. */
@@ -428,7 +397,7 @@ export class LogDirectory {
 
   /** The partitions with a log in this directory, open or not. */
   partitions(): TopicPartition[] {
-    return [...this.#partitionsOnDisk.values()]
+    return [...this.topicDirectories.partitions.values()]
   }
 
   /** The checkpointed high watermark, if any. It may exceed the log end offset. */
@@ -448,11 +417,11 @@ export class LogDirectory {
         ...partition,
         ...options,
         path: this.topicDirectories.pathOf(partition),
-        diskSpace: this.#diskSpace,
-        journal: this.#journalManager.journal,
+        diskSpace: this.#context.diskSpace,
+        journal: this.journal,
         toleratesCorruption: true,
       })
-    if (!this.#partitionsOnDisk.has(key)) {
+    if (!this.topicDirectories.partitions.has(key)) {
       if (!options.create) throw missingLogError(partition, this.#files.recoveryPoint(key))
       return this.#logCreator.create(partition, open)
     }
@@ -473,8 +442,8 @@ export class LogDirectory {
   }
 
   async openMetadataLog(options: Omit<OpenPartitionOptions, 'create'>): Promise<PartitionLog> {
-    const path = joinPath(this.#options.path, 'metadata')
-    await makeDurableDirectory(this.#environment.fileSystem, path)
+    const path = joinPath(this.path, 'metadata')
+    await makeDurableDirectory(this.#context.fileSystem, path)
     // The metadata log ignores the disk space limit, because deleting a topic to free space needs a metadata write.
     return this.#openLog({
       ...METADATA_LOG,
@@ -499,19 +468,19 @@ export class LogDirectory {
       if (!isTransientFailure(error)) throw error
     })
     await log?.close({ flush: false })
-    this.#environment.failure.throwIfFailed()
+    this.#context.failure.throwIfFailed()
     this.#openLogs.delete(key)
     if (log !== undefined) this.#closedLogs.set(key, { settings: log.settings, isClean: false })
     // If the topic was deleted while this node was down, its config is unknown, so use the default delay.
     const lastKnown = this.#closedLogs.get(key)?.settings ?? LOG_SETTINGS_DEFAULT
     const fileDeleteDelayMs = delayMs ?? lastKnown.fileDeleteDelayMs
-    await this.#directoryChangeQueue.run(async () => {
-      const dueMs = Math.min(this.#options.clock.wallMs() + fileDeleteDelayMs, Number.MAX_SAFE_INTEGER)
+    await this.#context.changeQueue.run(async () => {
+      const dueMs = Math.min(this.#context.clock.wallMs() + fileDeleteDelayMs, Number.MAX_SAFE_INTEGER)
       const deleted = await this.topicDirectories.markDeleted(partition, dueMs)
-      this.#partitionsOnDisk.delete(key)
+      this.topicDirectories.partitions.delete(key)
       this.#closedLogs.delete(key)
       // Delete the partition's files before updating the checkpoint files, which on a full disk need that space.
-      const isDue = deleted !== null && this.#environment.removals.shouldRemoveNow(fileDeleteDelayMs)
+      const isDue = deleted !== null && this.#context.removals.shouldRemoveNow(fileDeleteDelayMs)
       if (isDue) await this.topicDirectories.removeDeleted(deleted)
       else if (deleted !== null) this.#removeLater(deleted)
       await this.#removeFromCheckpoints(key)
@@ -521,10 +490,10 @@ export class LogDirectory {
   /** Keeps the files of a log that is not open under another name, and forgets the log. Resolves to their path. */
   setPartitionAside(partition: TopicPartition, label = this.recovery!.recoveryId): Promise<string> {
     const key = partitionKey(partition.topicId, partition.partition)
-    return this.#directoryChangeQueue.run(async () => {
+    return this.#context.changeQueue.run(async () => {
       const path = await this.topicDirectories.setAside(partition, label)
       this.#closedLogs.delete(key)
-      this.#partitionsOnDisk.delete(key)
+      this.topicDirectories.partitions.delete(key)
       await this.#removeFromCheckpoints(key)
       return path
     })
@@ -569,7 +538,7 @@ export class LogDirectory {
     this.#files.setHighWatermarks(highWatermarks)
     for (const log of this.#openLogs.values()) await this.#writeIndexes(log)
     await this.#files.saveCheckpoints()
-    await this.#environment.fileSystem.closeUnused()
+    await this.#context.fileSystem.closeUnused()
   }
 
   /**
@@ -584,16 +553,16 @@ export class LogDirectory {
     readonly hasUnconfirmedLogs?: boolean | undefined
     readonly highWatermarks?: ReadonlyMap<PartitionKey, Offset>
   }): Promise<void> {
-    const { failure, removals } = this.#environment
-    this.#diskSpace.stop()
+    const { failure, removals } = this.#context
+    this.#context.diskSpace.stop()
     try {
       await this.#lock.verify()
       await this.#journalManager.stop()
       await removals.close()
-      await this.#directoryChangeQueue.close()
+      await this.#context.changeQueue.close()
       const flush = !failure.hasFailed
       const closed = await Promise.allSettled([...this.#openLogs.values()].map((log) => log.close({ flush })))
-      await this.#journalManager.journal.close()
+      await this.journal.close()
       for (const outcome of closed) if (outcome.status === 'rejected') throw outcome.reason
       if (failure.hasFailed) return
       this.#files.setHighWatermarks(options.highWatermarks ?? new Map())
@@ -606,25 +575,6 @@ export class LogDirectory {
     }
   }
 
-  #recoverJournal(): Promise<void> {
-    const logDirectories = new Map(
-      [...this.#partitionsOnDisk].map(([key, partition]) => [key, this.topicDirectories.pathOf(partition)]),
-    )
-    const wasCleanShutdown = this.cleanShutdownBrokerEpoch !== null
-    return this.#journalManager.recover({
-      hasJournal: this.#files.meta.hasJournal,
-      wasCleanShutdown,
-      logDirectories,
-    })
-  }
-
-  #setHasJournal(hasJournal: boolean): Promise<void> {
-    return this.#directoryChangeQueue.run(async () => {
-      const { meta } = this.#files
-      if (meta.hasJournal !== hasJournal) await this.#files.writeMeta({ ...meta, hasJournal })
-    })
-  }
-
   async #openLog(
     options: Omit<OpenLogOptions, 'recoveryPoint' | 'lowerRecoveryPoint' | 'logStart' | 'wasClosedCleanly'>,
   ): Promise<PartitionLog> {
@@ -632,7 +582,7 @@ export class LogDirectory {
     assert(!this.#openLogs.has(key) && !this.#openingPartitions.has(key), `the log of ${key} is open already`)
     this.#openingPartitions.add(key)
     try {
-      const log = await openLog(this.#environment, {
+      const log = await openLog(this.#context, {
         ...options,
         recoveryPoint: this.#files.recoveryPoint(key),
         wasClosedCleanly:
@@ -649,9 +599,9 @@ export class LogDirectory {
 
   #removeLater(deleted: DeletedPartition): void {
     const run = (): Promise<void> =>
-      this.#directoryChangeQueue.run(() => this.topicDirectories.removeDeleted(deleted))
-    const delayMs = deleted.dueMs - this.#options.clock.wallMs()
-    this.#environment.removals.add({ path: deleted.path, run }, delayMs)
+      this.#context.changeQueue.run(() => this.topicDirectories.removeDeleted(deleted))
+    const delayMs = deleted.dueMs - this.#context.clock.wallMs()
+    this.#context.removals.add({ path: deleted.path, run }, delayMs)
   }
 
   /** Completes an interrupted creation. Otherwise a log that is lost later would look as if it had never existed. */
@@ -669,9 +619,9 @@ export class LogDirectory {
     try {
       await this.#files.removeFromCheckpoints([key])
     } catch (error) {
-      if (this.#environment.failure.hasFailed) throw error
+      if (this.#context.failure.hasFailed) throw error
       // Not fatal: the next checkpoint omits the deleted log, and recreating the partition retries this step first.
-      this.#options.log.warn('checkpoint-failed', { path: this.path, error })
+      this.#context.log.warn('checkpoint-failed', { path: this.path, error })
     }
   }
 
@@ -681,11 +631,11 @@ export class LogDirectory {
     } catch (error) {
       if (isNotFound(error)) {
         // The log's directory was removed externally: records in its open files will be lost when they are closed.
-        this.#environment.failure.markFailed(error)
+        this.#context.failure.markFailed(error)
         return
       }
       // Indexes can be rebuilt from the log; a full disk must not stop the checkpoint.
-      this.#options.log.warn('index-not-written', { topicId: log.topicId, partition: log.partition, error })
+      this.#context.log.warn('index-not-written', { topicId: log.topicId, partition: log.partition, error })
     }
   }
 }

@@ -107,12 +107,14 @@ export const DISK_METRICS: readonly MetricDefinition[] = [
 ]
 
 function journalGauge(name: string, help: string, field: keyof JournalStats): MetricDefinition {
-  return brokerGauge(`vltava_journal_${name}`, help, (broker) => Number(broker.directory.journalStats[field]))
+  return brokerGauge(`vltava_journal_${name}`, help, (broker) =>
+    Number(broker.directory.journal.stats[field]),
+  )
 }
 
 function journalCounter(name: string, help: string, field: keyof JournalStats): MetricDefinition {
   return brokerCounter(`vltava_journal_${name}_total`, help, (broker) =>
-    Number(broker.directory.journalStats[field]),
+    Number(broker.directory.journal.stats[field]),
   )
 }
 

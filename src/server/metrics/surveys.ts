@@ -137,7 +137,7 @@ function brokerStats({
     roomBytes: directory.diskReport?.roomBytes,
     diskFreeBytes: safeOrNull(directory.space?.availableBytes),
     memoryBytes: environment.process.memoryBytes ?? null,
-    journalBytes: directory.journalStats.isActive ? directory.journalStats.usedBytes : null,
+    journalBytes: directory.journal.stats.isActive ? directory.journal.stats.usedBytes : null,
     isRoomScarce: directory.isDiskSpaceLow,
     isDiskFull: directory.readOnlyReason !== null,
     offlineLogs: broker.registry.offlineLogs?.length ?? 0,

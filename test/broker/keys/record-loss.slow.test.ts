@@ -58,7 +58,7 @@ describe('a corrupt record that no replica has', () => {
     const { path, position } = health.corruptRanges[0]!
     const repair = vi.spyOn(log.replicaOn(log.leaders[0]!)!.log.repair, 'repair').mockResolvedValue(false)
     follower.disk.fileSystem.flip(path, position + 66, 1)
-    await stage.done(health.verifySegment(log.replicaOn(follower)!.log.files.segments.first))
+    await stage.done(health.verifySegment(log.replicaOn(follower)!.log.context.segments.first))
     await expect(accept()).rejects.toThrow(/has records at offsets 1 to 1/)
     repair.mockRestore()
     await stage.pass(35_000)

@@ -87,7 +87,7 @@ function logOf(parts: readonly Part[]) {
   })
   const log = {
     ...{ logStartOffset: 0, remoteRange: null, transactions: { lastMarkerOffset: -1 } },
-    ...{ compaction: { compactedBelow: endOffset }, files: { segments: { context: { cpu } } } },
+    ...{ compaction: { compactedBelow: endOffset }, context: { cpu } },
   }
   const replica = { log, read, bounds: { lastStableOffset: endOffset } } as unknown as Replica
   return { replica, read, offsets, endOffset }

@@ -168,7 +168,7 @@ describe('crash at every operation', () => {
 
   it('STO-15: an atomic file that is replaced -> the old or the new content, also with a stale temporary file', async () => {
     const fileOn = (fileSystem: MemoryFileSystem): AtomicFile =>
-      new AtomicFile({ fileSystem, cpu, path: '/data/file', format: 'test', version: 1 })
+      new AtomicFile({ fileSystem, cpu }, '/data/file', 'test', 1)
     await sweepCrashes<{ isNew: boolean }>({
       async prepare(disk) {
         await disk.makeDirectory('/data')
@@ -200,7 +200,7 @@ describe('crash at every operation', () => {
 
   it('STO-15: an atomic file that is removed -> there or gone; once told, gone', async () => {
     const fileOn = (fileSystem: MemoryFileSystem): AtomicFile =>
-      new AtomicFile({ fileSystem, cpu, path: '/data/file', format: 'test', version: 1 })
+      new AtomicFile({ fileSystem, cpu }, '/data/file', 'test', 1)
     await sweepCrashes<{ isGone: boolean }>({
       async prepare(disk) {
         await disk.makeDirectory('/data')

@@ -15,10 +15,7 @@ import { DelayedRemovals } from '../../../src/io/storage/files/delayed-removals.
 import { StorageFailure } from '../../../src/io/storage/files/disk-health.ts'
 import { FilePool } from '../../../src/io/storage/files/file-pool.ts'
 import type { FileSystem } from '../../../src/io/storage/files/file-system.ts'
-import {
-  FlushLimiter,
-  guardFileSystemFsyncs,
-} from '../../../src/io/storage/files/fsync-guarded-file-system.ts'
+import { guardFileSystemFsyncs } from '../../../src/io/storage/files/fsync-guarded-file-system.ts'
 import {
   LOG_SETTINGS_DEFAULT,
   type LogObserver,
@@ -166,13 +163,12 @@ export async function openTestLog(fileSystem: FileSystem, options: TestLogOption
     await fileSystem.syncDirectory('/')
   }
   const clock = options.clock ?? new ManualClock()
-  const limiter = new FlushLimiter(options.flushesMax ?? 3)
-  const guarded = guardFileSystemFsyncs(fileSystem, { failure, limiter })
+  const guarded = guardFileSystemFsyncs(fileSystem, failure, options.flushesMax ?? 3)
   const tailCacheBudget = new TailCacheBudget(options.tailCacheBytes ?? 1024 * 1024)
   const environment: LogEnvironment = {
     clock,
     removals: new DelayedRemovals(clock, log, () => false),
-    fileSystem: new FilePool({ fileSystem: guarded, openFilesMax: options.openFilesMax ?? 1_000, log }),
+    fileSystem: new FilePool(guarded, options.openFilesMax ?? 1_000, log),
     cpu,
     log,
     failure,

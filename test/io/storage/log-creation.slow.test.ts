@@ -96,7 +96,7 @@ describe('log directory: a log without files', () => {
         log.appendAsLeader(batch, 0, { mode: 'replicate-first' })
       } else log.appendAsFollower(batch)
       await log.flush()
-      expect(directory.journalStats.rounds).toBe(paddingBytes === LARGE ? 0 : 1)
+      expect(directory.journal.stats.rounds).toBe(paddingBytes === LARGE ? 0 : 1)
       const next = await openJournaled(disk.afterPowerLoss())
       expect((await next.open(P0)).logEndOffset).toBe(1)
     },

@@ -184,7 +184,7 @@ describe('log directory: whose it is', () => {
     const disk = memoryDisk()
     await disk.makeDirectory(PATH)
     const path = `${PATH}/meta.json`
-    const later = new AtomicFile({ fileSystem: disk, cpu, path, format: 'data-directory', version: 9 })
+    const later = new AtomicFile({ fileSystem: disk, cpu }, path, 'data-directory', 9)
     await later.write({ shape: 'unknown' })
     const before = await readFile(disk, path)
     await expect(open(disk)).rejects.toMatchObject({

@@ -67,7 +67,7 @@ describe('REP-45: a topic of the same name', () => {
 
       expect(await topic.readAll()).toEqual(sent.acknowledged)
       await stage.until(() => nodes.every((node) => !topicsOnDisk(node).includes(old.id)), 120_000)
-      for (const { server } of nodes) await stage.done(server!.broker!.directory.checkpointJournal())
+      for (const { server } of nodes) await stage.done(server!.broker!.directory.journal.checkpoint())
       for (const node of nodes) {
         expect(answerOf(node, old.id)).toBe('UNKNOWN_TOPIC_ID')
         expect(segmentOn(node, id)).toEqual(segmentOn(others[0]!, id))

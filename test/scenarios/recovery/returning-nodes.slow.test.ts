@@ -17,7 +17,7 @@ describe('old nodes after a recovery', () => {
     await orders.send(['a'])
     stage.kill(1)
     await orders.send(['only on the old nodes'])
-    for (const id of [2, 3]) await stage.done(stage.node(id).server!.directory.checkpointJournal())
+    for (const id of [2, 3]) await stage.done(stage.node(id).server!.directory.journal.checkpoint())
     stage.kill(2, 3)
     const segments = async (id: number) =>
       Object.entries(await checksumsOn(stage, id, '/data/topics')).filter(([path]) => path.endsWith('.log'))

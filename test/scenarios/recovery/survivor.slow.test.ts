@@ -47,7 +47,7 @@ describe('the survivor of a lost majority', () => {
     const stage = await startRecoverable()
     const orders = await fullTopic(stage, 'orders')
     await orders.send(['a'])
-    await stage.done(stage.node(1).server!.directory.checkpointJournal())
+    await stage.done(stage.node(1).server!.directory.journal.checkpoint())
     stage.kill(1, 2, 3)
     await stage.done(offlineEnvironment(stage, 1).fileSystem.remove('/data/journal'))
     expect(outcomesOf(await recoverNode(stage, 1), 'orders')).toEqual(['possibly-behind 1'])

@@ -38,7 +38,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     item: 'STO-12',
     edit: {
       file: 'src/io/storage/files/fsync-guarded-file-system.ts',
-      text: `        if (!isOutOfDescriptors(error)) guard.failure.markFailed(error)
+      text: `        if (!isOutOfDescriptors(error)) failure.markFailed(error)
         throw error
 `,
       replacement: `        if (isOutOfDescriptors(error)) throw error

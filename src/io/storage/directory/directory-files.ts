@@ -3,37 +3,27 @@
 // - `clean-shutdown`, a marker that exists only while the node is stopped, and only if the stop has flushed everything.
 // - `broker-epoch`, the epoch of the broker's last registration.
 // - Three checkpoints with one offset for each log: `recovery-points`, `high-watermarks` and `log-start-offsets`.
+
 import { assert } from '../../../base/assert.ts'
 import { SerialExecutor } from '../../../base/async/concurrency.ts'
 import { type Deferred, deferred } from '../../../base/async/promises.ts'
-import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import type { Log } from '../../../base/log.ts'
-import { type Random, randomId } from '../../../base/random.ts'
+import { randomId } from '../../../base/random.ts'
 import type { BrokerEpoch, NodeId, Offset, PartitionKey } from '../../../model/ids.ts'
-import { AtomicFile, type FileDependencies, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
-import type { StorageFailure } from '../files/disk-health.ts'
+import { AtomicFile, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
+import type { DirectoryContext } from '../files/directory-context.ts'
 import { isTransientError, joinPath, storageError } from '../files/file-system.ts'
 import type { LogStartCheckpoint } from '../partition-log/log-context.ts'
 import { type DirectoryMeta, metaFileOf, readMeta, unreadableMetaError } from './directory-identity.ts'
 
-interface DirectoryFilesOptions extends FileDependencies {
-  readonly path: string
-  readonly log: Log
-  readonly failure: StorageFailure
-  readonly logs: ReadonlyMap<PartitionKey, { readonly recoveryPoint: Offset }>
-}
-
 export class DirectoryFiles {
-  readonly #options: DirectoryFilesOptions
+  readonly #context: DirectoryContext
   readonly #metaFile: AtomicFile
   readonly #cleanShutdownFile: AtomicFile
   readonly #brokerEpochFile: AtomicFile
-  readonly #recoveryPointsFile: OffsetCheckpoint
-  readonly #highWatermarksFile: OffsetCheckpoint
-  readonly #logStartsFile: OffsetCheckpoint
-  /** The recovery points to checkpoint. The entries of open logs are refreshed at each whole write. */
-  #recoveryPoints = new Map<PartitionKey, Offset>()
-  #highWatermarks = new Map<PartitionKey, Offset>()
+  /** The entries of open logs are refreshed at each whole write. */
+  readonly #recoveryPoints: OffsetCheckpoint
+  readonly #highWatermarks: OffsetCheckpoint
+  readonly #logStarts: OffsetCheckpoint
   /** Counts the changes of high watermarks. It starts ahead, so that the first checkpoint replaces a missing or corrupt file. */
   #highWatermarksVersion = 1
   #savedHighWatermarksVersion = 0
@@ -41,47 +31,35 @@ export class DirectoryFiles {
   readonly #unsavedCheckpoints = new Set<OffsetCheckpoint>()
   /** New logs whose entry in the recovery point checkpoint may not be on disk yet. */
   readonly #unsavedCreations = new Set<PartitionKey>()
-  #logStartOffsets = new Map<PartitionKey, Offset>()
   #meta: DirectoryMeta | null = null
   #brokerEpoch: BrokerEpoch | null = null
+  #cleanShutdownBrokerEpoch: BrokerEpoch | null = null
   #hadUnconfirmedLogs = false
   #isNewDisk = true
   #isSavedAsNewDisk = false
   /** A registration and a checkpoint may both write the file. */
   readonly #brokerEpochWrites = new SerialExecutor()
 
-  constructor(options: DirectoryFilesOptions) {
-    this.#options = options
-    this.#metaFile = metaFileOf(options, options.path)
-    this.#cleanShutdownFile = this.#createAtomicFile('clean-shutdown', 1)
-    this.#brokerEpochFile = this.#createAtomicFile('broker-epoch', 1)
-    const { cpu } = options
-    const fileOf = (name: string): AtomicFile => this.#createAtomicFile(name, CHECKPOINT_VERSION)
-    this.#recoveryPointsFile = new OffsetCheckpoint({
-      cpu,
-      file: fileOf('recovery-points'),
-      changesFile: fileOf(`recovery-points${CHANGES_SUFFIX}`),
-      offsets: () => this.#recoveryPoints,
-      beforeWholeWrite: () => this.#updateRecoveryPoints(),
+  constructor(
+    context: DirectoryContext,
+    openLogs: ReadonlyMap<PartitionKey, { readonly recoveryPoint: Offset }>,
+  ) {
+    this.#context = context
+    this.#metaFile = metaFileOf(context, context.path)
+    this.#cleanShutdownFile = stateFile(context, 'clean-shutdown', 1)
+    this.#brokerEpochFile = stateFile(context, 'broker-epoch', 1)
+    this.#recoveryPoints = new OffsetCheckpoint(context, 'recovery-points', 'changes', () => {
+      for (const [key, log] of openLogs) this.#recoveryPoints.offsets.set(key, log.recoveryPoint)
     })
-    this.#highWatermarksFile = new OffsetCheckpoint({
-      cpu,
-      file: fileOf('high-watermarks'),
-      changesFile: fileOf(`high-watermarks${CHANGES_SUFFIX}`),
-      offsets: () => this.#highWatermarks,
-    })
-    this.#logStartsFile = new OffsetCheckpoint({
-      cpu,
-      file: fileOf('log-start-offsets'),
-      offsets: () => this.#logStartOffsets,
-    })
+    this.#highWatermarks = new OffsetCheckpoint(context, 'high-watermarks', 'changes')
+    this.#logStarts = new OffsetCheckpoint(context, 'log-start-offsets', 'always-whole')
   }
 
   /** Reads meta.json, or creates it in a new directory. Throws as `readMeta`, and STORAGE_ERROR if logs exist without it. */
-  async loadMeta(nodeId: NodeId, random: Random): Promise<void> {
+  async loadMeta(nodeId: NodeId): Promise<void> {
     this.#meta = await readMeta(this.#metaFile, nodeId)
     if (this.#meta !== null) return
-    const { fileSystem, path } = this.#options
+    const { fileSystem, path, random } = this.#context
     for (const logs of ['topics', 'metadata']) {
       if (await fileSystem.exists(joinPath(path, logs))) throw unreadableMetaError(this.#metaFile, 'missing')
     }
@@ -99,12 +77,17 @@ export class DirectoryFiles {
     this.#meta = meta
   }
 
-  /** Returns the marker's broker epoch, or null. The marker is removed durably: any write to a log would invalidate it. */
-  async consumeCleanShutdownMarker(): Promise<BrokerEpoch | null> {
+  /** Reads the marker and removes it durably: any write to a log would invalidate it. */
+  async consumeCleanShutdownMarker(): Promise<void> {
     const marker = await this.#readBrokerEpoch(this.#cleanShutdownFile)
     await this.#cleanShutdownFile.remove()
     this.#hadUnconfirmedLogs = marker?.hasUnconfirmedLogs === true
-    return marker?.brokerEpoch ?? null
+    this.#cleanShutdownBrokerEpoch = marker?.brokerEpoch ?? null
+  }
+
+  /** The broker epoch in the marker; null if there was none. */
+  get cleanShutdownBrokerEpoch(): BrokerEpoch | null {
+    return this.#cleanShutdownBrokerEpoch
   }
 
   /**
@@ -120,14 +103,13 @@ export class DirectoryFiles {
   }
 
   async load(): Promise<void> {
-    const { log } = this.#options
     const registration = await this.#readBrokerEpoch(this.#brokerEpochFile)
     this.#brokerEpoch = registration?.brokerEpoch ?? null
     this.#isSavedAsNewDisk = registration?.isNewDisk === true
     this.#isNewDisk = registration === null || this.#isSavedAsNewDisk
-    this.#recoveryPoints = await this.#recoveryPointsFile.load(log)
-    this.#highWatermarks = await this.#highWatermarksFile.load(log)
-    this.#logStartOffsets = await this.#logStartsFile.load(log)
+    await this.#recoveryPoints.load()
+    await this.#highWatermarks.load()
+    await this.#logStarts.load()
   }
 
   get brokerEpoch(): BrokerEpoch | null {
@@ -149,35 +131,35 @@ export class DirectoryFiles {
 
   /** The offset below which the log was known to be fsynced in its segments, as of the last checkpoint. */
   recoveryPoint(key: PartitionKey): Offset {
-    return this.#recoveryPoints.get(key) ?? 0
+    return this.#recoveryPoints.offsets.get(key) ?? 0
   }
 
   /** Whether the log was created in this directory and not deleted since. Also true if a corrupt checkpoint file makes that unknown. */
   wasLogCreatedHere(key: PartitionKey): boolean {
-    return this.#recoveryPoints.has(key) || this.#recoveryPointsFile.wasCorrupt
+    return this.#recoveryPoints.offsets.has(key) || this.#recoveryPoints.wasCorrupt
   }
 
   isLogCreationDurable(key: PartitionKey): boolean {
-    return this.#recoveryPoints.has(key) && !this.#unsavedCreations.has(key)
+    return this.#recoveryPoints.offsets.has(key) && !this.#unsavedCreations.has(key)
   }
 
   /** Records durably that the logs exist, so that a missing directory is later recognised as data loss. */
   async persistLogCreations(keys: readonly PartitionKey[]): Promise<void> {
     for (const key of keys) {
-      if (!this.#recoveryPoints.has(key)) this.#recoveryPoints.set(key, 0)
+      if (!this.#recoveryPoints.offsets.has(key)) this.#recoveryPoints.offsets.set(key, 0)
       this.#unsavedCreations.add(key)
     }
-    await this.#saveCheckpoint(this.#recoveryPointsFile, keys)
+    await this.#saveCheckpoint(this.#recoveryPoints, keys)
     for (const key of keys) this.#unsavedCreations.delete(key)
   }
 
   highWatermark(key: PartitionKey): Offset | undefined {
-    return this.#highWatermarks.get(key)
+    return this.#highWatermarks.offsets.get(key)
   }
 
   /** Reads and saves a log's checkpointed start offset, which is needed when that offset lies inside the first segment. */
   logStartCheckpoint(key: PartitionKey): LogStartCheckpoint {
-    const offset = (): Offset => this.#logStartOffsets.get(key) ?? 0
+    const offset = (): Offset => this.#logStarts.offsets.get(key) ?? 0
     return {
       get offset() {
         return offset()
@@ -188,24 +170,24 @@ export class DirectoryFiles {
 
   setHighWatermarks(highWatermarks: ReadonlyMap<PartitionKey, Offset>): void {
     for (const [key, offset] of highWatermarks) {
-      if (this.#highWatermarks.get(key) === offset) continue
-      this.#highWatermarks.set(key, offset)
+      if (this.#highWatermarks.offsets.get(key) === offset) continue
+      this.#highWatermarks.offsets.set(key, offset)
       this.#highWatermarksVersion++
     }
   }
 
   /** Saves a high watermark at once. On a full disk it does not throw, and the next checkpoint saves the value. */
   async saveHighWatermark(key: PartitionKey, offset: Offset): Promise<void> {
-    this.#highWatermarks.set(key, offset)
-    await this.#saveCheckpoint(this.#highWatermarksFile).catch(() => this.#options.failure.throwIfFailed())
+    this.#highWatermarks.offsets.set(key, offset)
+    await this.#saveCheckpoint(this.#highWatermarks).catch(() => this.#context.failure.throwIfFailed())
   }
 
   async saveCheckpoints(): Promise<void> {
     // This file is written even if it is unchanged. That reveals a failed disk to an idle broker, and shows tools in other
     // containers that the directory is in use.
-    await this.#saveCheckpoint(this.#recoveryPointsFile)
+    await this.#saveCheckpoint(this.#recoveryPoints)
     const version = this.#highWatermarksVersion
-    const file = this.#highWatermarksFile
+    const file = this.#highWatermarks
     if (
       version > this.#savedHighWatermarksVersion ||
       file.hasChangesFile ||
@@ -217,32 +199,29 @@ export class DirectoryFiles {
     if (this.#isSavedAsNewDisk && !this.#isNewDisk)
       await this.#brokerEpochWrites
         .run(() => this.#saveBrokerEpoch(this.#brokerEpoch!))
-        .catch(() => this.#options.failure.throwIfFailed())
+        .catch(() => this.#context.failure.throwIfFailed())
   }
 
   onLogClosed(key: PartitionKey, recoveryPoint: Offset): void {
-    this.#recoveryPoints.set(key, recoveryPoint)
+    this.#recoveryPoints.offsets.set(key, recoveryPoint)
   }
 
   /** Durably lowers the recovery point of an open log. The log must already have lowered it to `offset` in memory. */
   async lowerRecoveryPoint(key: PartitionKey, offset: Offset): Promise<void> {
-    const isUnsaved = this.#unsavedCheckpoints.has(this.#recoveryPointsFile)
-    if (isUnsaved || this.recoveryPoint(key) > offset) await this.#saveCheckpoint(this.#recoveryPointsFile)
+    const isUnsaved = this.#unsavedCheckpoints.has(this.#recoveryPoints)
+    if (isUnsaved || this.recoveryPoint(key) > offset) await this.#saveCheckpoint(this.#recoveryPoints)
   }
 
   /** Durably removes deleted logs from all checkpoints, so that a new log under the same key starts at 0. */
   async removeFromCheckpoints(keys: readonly PartitionKey[]): Promise<void> {
     for (const key of keys) this.#unsavedCreations.delete(key)
-    await this.#removeFrom(this.#recoveryPoints, this.#recoveryPointsFile, keys)
-    await this.#removeFrom(this.#highWatermarks, this.#highWatermarksFile, keys)
-    await this.#removeFrom(this.#logStartOffsets, this.#logStartsFile, keys)
+    await this.#removeFrom(this.#recoveryPoints, keys)
+    await this.#removeFrom(this.#highWatermarks, keys)
+    await this.#removeFrom(this.#logStarts, keys)
   }
 
-  async #removeFrom(
-    offsets: Map<PartitionKey, Offset>,
-    checkpoint: OffsetCheckpoint,
-    keys: readonly PartitionKey[],
-  ): Promise<void> {
+  async #removeFrom(checkpoint: OffsetCheckpoint, keys: readonly PartitionKey[]): Promise<void> {
+    const { offsets } = checkpoint
     // A second removal precedes a new log under the same key. The old offset must then leave the main file, which older releases read alone.
     const isRepeated = keys.some((key) => !offsets.has(key) && checkpoint.hasChanged(key))
     const removed = keys.filter((key) => offsets.delete(key))
@@ -252,19 +231,15 @@ export class DirectoryFiles {
 
   /** Checkpoints a new log start offset. On failure, such as a full disk, the old offset is kept, also in memory. */
   async #saveLogStart(key: PartitionKey, startOffset: Offset): Promise<void> {
-    const before = this.#logStartOffsets.get(key)
-    this.#logStartOffsets.set(key, startOffset)
+    const before = this.#logStarts.offsets.get(key)
+    this.#logStarts.offsets.set(key, startOffset)
     try {
-      await this.#logStartsFile.save()
+      await this.#logStarts.save()
     } catch (error) {
-      if (before === undefined) this.#logStartOffsets.delete(key)
-      else this.#logStartOffsets.set(key, before)
+      if (before === undefined) this.#logStarts.offsets.delete(key)
+      else this.#logStarts.offsets.set(key, before)
       throw error
     }
-  }
-
-  #updateRecoveryPoints(): void {
-    for (const [key, log] of this.#options.logs) this.#recoveryPoints.set(key, log.recoveryPoint)
   }
 
   /**
@@ -272,7 +247,7 @@ export class DirectoryFiles {
    * space or descriptors only throws: the old file is still valid for a log that has only grown.
    */
   async #saveCheckpoint(checkpoint: OffsetCheckpoint, keys?: readonly PartitionKey[]): Promise<void> {
-    const { failure } = this.#options
+    const { failure } = this.#context
     try {
       await checkpoint.save(keys)
       this.#unsavedCheckpoints.delete(checkpoint)
@@ -303,14 +278,13 @@ export class DirectoryFiles {
       if (isNonNegativeInteger(brokerEpoch)) return { ...content.data, brokerEpoch }
     }
     // Without a stored broker epoch the previous shutdown counts as unclean, which is safe.
-    this.#options.log.warn('broker-epoch-damaged', { path: file.path })
+    this.#context.log.warn('broker-epoch-damaged', { path: file.path })
     return null
   }
+}
 
-  #createAtomicFile(name: string, version: number): AtomicFile {
-    const { fileSystem, cpu, path } = this.#options
-    return new AtomicFile({ fileSystem, cpu, path: joinPath(path, name), format: name, version })
-  }
+function stateFile(context: DirectoryContext, name: string, version: number): AtomicFile {
+  return new AtomicFile(context, joinPath(context.path, name), name, version)
 }
 
 export const CHECKPOINT_VERSION = 1
@@ -318,15 +292,6 @@ export const CHANGES_SUFFIX = '-changes'
 
 /** The most entries in the file of changes. A checkpoint that has no more than these is always written whole. */
 export const CHANGED_KEYS_MAX = 128
-
-interface OffsetCheckpointOptions {
-  readonly cpu: ChecksumsAndCodecs
-  readonly file: AtomicFile
-  /** Without it, the checkpoint is always written whole. */
-  readonly changesFile?: AtomicFile
-  readonly offsets: () => ReadonlyMap<string, Offset>
-  readonly beforeWholeWrite?: () => void
-}
 
 interface Changes {
   readonly checksum: number
@@ -343,7 +308,13 @@ interface Changes {
  * one by a release that does not know them. To such a release, they look like creations and deletions that a crash has interrupted.
  */
 class OffsetCheckpoint {
-  readonly #options: OffsetCheckpointOptions
+  /** What the next write stores. */
+  offsets = new Map<string, Offset>()
+  readonly #context: DirectoryContext
+  readonly #file: AtomicFile
+  /** Without it, the checkpoint is always written whole. */
+  readonly #changesFile: AtomicFile | undefined
+  readonly #beforeWholeWrite: (() => void) | undefined
   /** The keys that were added or removed since the last whole write, each with the number of the last write that began before that. */
   readonly #changedKeys = new Map<string, number>()
   #writeCount = 0
@@ -355,21 +326,29 @@ class OffsetCheckpoint {
   #isSaving = false
   #isCorrupt = false
 
-  constructor(options: OffsetCheckpointOptions) {
-    this.#options = options
+  constructor(
+    context: DirectoryContext,
+    name: string,
+    writes: 'changes' | 'always-whole',
+    beforeWholeWrite?: () => void,
+  ) {
+    this.#context = context
+    this.#file = stateFile(context, name, CHECKPOINT_VERSION)
+    this.#changesFile =
+      writes === 'changes' ? stateFile(context, name + CHANGES_SUFFIX, CHECKPOINT_VERSION) : undefined
+    this.#beforeWholeWrite = beforeWholeWrite
   }
 
-  /** Returns an empty map if the file is absent or corrupt. */
-  async load(log: Log): Promise<Map<string, Offset>> {
-    const { file, changesFile } = this.#options
-    const offsets = (await this.#read(file, parseOffsets, log)) ?? new Map<string, Offset>()
-    const changes = changesFile && (await this.#read(changesFile, parseChanges, log))
+  /** Leaves `offsets` empty if the file is absent or corrupt. */
+  async load(): Promise<void> {
+    const offsets = (await this.#read(this.#file, parseOffsets)) ?? new Map<string, Offset>()
+    const changes = this.#changesFile && (await this.#read(this.#changesFile, parseChanges))
+    this.offsets = offsets
     this.#hasChangesFile = changes !== undefined
-    if (!changes || changes.checksum !== this.#checksumOf([...offsets])) return offsets
+    if (!changes || changes.checksum !== this.#checksumOf([...offsets])) return
     for (const key of changes.removed) offsets.delete(key)
     for (const [key, offset] of changes.added) offsets.set(key, offset)
     for (const key of [...changes.removed, ...changes.added.keys()]) this.#changedKeys.set(key, 0)
-    return offsets
   }
 
   get wasCorrupt(): boolean {
@@ -415,46 +394,41 @@ class OffsetCheckpoint {
   }
 
   async #writeWhole(): Promise<void> {
-    const { file, changesFile, offsets, beforeWholeWrite } = this.#options
     this.#needsWholeWrite = false
     this.#checksum = null
-    beforeWholeWrite?.()
-    const entries = [...offsets()]
-    await file.write(entries)
+    this.#beforeWholeWrite?.()
+    const entries = [...this.offsets]
+    await this.#file.write(entries)
     // The new entries may equal the old ones, if the changes have been undone.
-    if (this.#hasChangesFile) await changesFile!.remove()
+    if (this.#hasChangesFile) await this.#changesFile!.remove()
     this.#hasChangesFile = false
     for (const [key, write] of this.#changedKeys) if (write < this.#writeCount) this.#changedKeys.delete(key)
-    if (changesFile && entries.length > CHANGED_KEYS_MAX) this.#checksum = this.#checksumOf(entries)
+    if (this.#changesFile && entries.length > CHANGED_KEYS_MAX) this.#checksum = this.#checksumOf(entries)
   }
 
   #writeChanges(): Promise<void> {
-    const offsets = this.#options.offsets()
+    const { offsets } = this
     const keys = [...this.#changedKeys.keys()]
     const added = keys.filter((key) => offsets.has(key)).map((key) => [key, offsets.get(key)])
     const removed = keys.filter((key) => !offsets.has(key))
     this.#hasChangesFile = true
-    return this.#options.changesFile!.write({ checksum: this.#checksum, added, removed })
+    return this.#changesFile!.write({ checksum: this.#checksum, added, removed })
   }
 
   #checksumOf(entries: readonly (readonly [string, Offset])[]): number {
-    const { cpu } = this.#options
+    const { cpu } = this.#context
     return cpu.crc32c(cpu.encodeUtf8(JSON.stringify(entries)))
   }
 
   /** Resolves to undefined if the file is absent, and to null if it is corrupt. */
-  async #read<T>(
-    file: AtomicFile,
-    parse: (data: unknown) => T | null,
-    log: Log,
-  ): Promise<T | null | undefined> {
+  async #read<T>(file: AtomicFile, parse: (data: unknown) => T | null): Promise<T | null | undefined> {
     const content = await file.read()
     if (content.status === 'absent') return undefined
     if (content.status === 'newer') throw file.unsupportedVersionError(content.version)
     const parsed = content.status === 'ok' ? parse(content.data) : null
     if (parsed === null) {
       this.#isCorrupt = true
-      log.warn('checkpoint-damaged', { path: file.path })
+      this.#context.log.warn('checkpoint-damaged', { path: file.path })
     }
     return parsed
   }

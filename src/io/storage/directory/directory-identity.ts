@@ -54,12 +54,7 @@ export interface DirectoryMeta {
 
 export function metaFileOf(dependencies: FileDependencies, dataPath: string): AtomicFile {
   const path = joinPath(dataPath, 'meta.json')
-  return new AtomicFile({
-    ...dependencies,
-    path,
-    format: 'data-directory',
-    version: DIRECTORY_FORMAT_VERSION,
-  })
+  return new AtomicFile(dependencies, path, 'data-directory', DIRECTORY_FORMAT_VERSION)
 }
 
 /** For commands that are given only a path. Returns null without a meta.json, and throws as `readMeta`. */
@@ -170,7 +165,7 @@ export class SupersededMarker {
 
   constructor(dependencies: FileDependencies, dataPath: string) {
     const format = 'superseded'
-    this.#file = new AtomicFile({ ...dependencies, path: joinPath(dataPath, format), format, version: 1 })
+    this.#file = new AtomicFile(dependencies, joinPath(dataPath, format), format, 1)
   }
 
   /**
@@ -211,7 +206,7 @@ const WRITE_RETRY_MS = 5_000
 interface CheckpointDependencies extends FileDependencies {
   readonly clock: Clock
   readonly log: Log
-  readonly process: Pick<Process, 'fail'>
+  readonly process: Process
 }
 
 /**
@@ -232,12 +227,7 @@ export class MetadataCheckpoint {
   constructor(dependencies: CheckpointDependencies, directoryPath: string) {
     const format = 'applied-metadata'
     this.#dependencies = dependencies
-    this.#file = new AtomicFile({
-      ...dependencies,
-      path: joinPath(directoryPath, format),
-      format,
-      version: 1,
-    })
+    this.#file = new AtomicFile(dependencies, joinPath(directoryPath, format), format, 1)
     this.#timer = new WakeTimer(dependencies.clock, () => {
       this.#pendingWrite ??= this.#write().then((isWritten) => {
         this.#pendingWrite = null

@@ -4,21 +4,12 @@
 //   - Creation: write the file under a temporary name, rename it, record it in meta.json, and only then add entries.
 //   - Recovery: replay and fsync the entries, flag the logs that corruption may affect, and only then empty the journal.
 //   - Removal, for another size or none: take it out of meta.json, then delete the empty file.
+
 import { forEachConcurrently } from '../../../base/async/concurrency.ts'
-import type { Clock } from '../../../base/clock.ts'
-import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import type { Log } from '../../../base/log.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { PartitionKey } from '../../../model/ids.ts'
-import type { DiskSpaceMonitor, StorageFailure } from '../files/disk-health.ts'
-import {
-  type FileHandle,
-  type FileSystem,
-  fillFile,
-  isOutOfSpace,
-  joinPath,
-  removeIfPresent,
-} from '../files/file-system.ts'
+import type { DirectoryContext } from '../files/directory-context.ts'
+import { type FileHandle, fillFile, isOutOfSpace, joinPath, removeIfPresent } from '../files/file-system.ts'
 import { Journal, type JournalSettings } from '../journal/journal.ts'
 import {
   DiskReserve,
@@ -31,6 +22,7 @@ import {
 } from '../journal/journal-file.ts'
 import { newestHeader, readHeaderCopies, replayJournal, summarizeJournal } from '../journal/journal-replay.ts'
 import { CorruptRangesFile, type StoredCorruption } from '../partition-log/log-corruption.ts'
+import type { DirectoryFiles } from './directory-files.ts'
 
 /**
  * The reserve is a file that sets disk space aside for writing journaled records to their segments on a full disk. The journal and the
@@ -39,32 +31,13 @@ import { CorruptRangesFile, type StoredCorruption } from '../partition-log/log-c
 const FREE_SPACE_SHARE_MAX = 1 / 2
 const LOGS_FLAGGED_IN_PARALLEL = 3
 
-interface JournalManagerOptions {
-  readonly path: string
-  readonly settings: JournalSettings
-  /** The directory's pooled file system, whose failed fsyncs fail the directory. */
-  readonly fileSystem: FileSystem
-  /** For the journal's own descriptors, which stay open and do not wait for the FlushLimiter. */
-  readonly unpooledFileSystem: FileSystem
-  readonly clock: Clock
-  readonly cpu: ChecksumsAndCodecs
-  readonly log: Log
-  readonly failure: StorageFailure
-  readonly diskSpace: DiskSpaceMonitor
-  /** Durably records in meta.json whether the directory has a journal. */
-  readonly setHasJournal: (hasJournal: boolean) => Promise<void>
-}
-
-interface RecoveryOptions {
-  /** As in meta.json. */
-  readonly hasJournal: boolean
-  readonly wasCleanShutdown: boolean
-  readonly logDirectories: ReadonlyMap<PartitionKey, string>
-}
+type LogDirectories = ReadonlyMap<PartitionKey, string>
 
 export class JournalManager {
   readonly journal: Journal
-  readonly #options: JournalManagerOptions
+  readonly #context: DirectoryContext
+  readonly #settings: JournalSettings
+  readonly #files: DirectoryFiles
   readonly #path: string
   readonly #reserve: DiskReserve
   /** The header of the empty journal file; null while there is no file. */
@@ -75,22 +48,23 @@ export class JournalManager {
   /** Never rejects. */
   #preparation: Promise<void> | null = null
 
-  constructor(options: JournalManagerOptions) {
-    const { path, fileSystem, settings } = options
-    this.#options = options
-    this.#path = joinPath(path, JOURNAL_FILE)
-    this.#reserve = new DiskReserve(fileSystem, path, settings.bufferBytes)
-    this.journal = new Journal({ ...options, reserve: this.#reserve })
+  constructor(context: DirectoryContext, settings: JournalSettings, files: DirectoryFiles) {
+    this.#context = context
+    this.#settings = settings
+    this.#files = files
+    this.#path = joinPath(context.path, JOURNAL_FILE)
+    this.#reserve = new DiskReserve(context.fileSystem, context.path, settings.bufferBytes)
+    this.journal = new Journal(context, settings, this.#reserve)
   }
 
   /** Replays and empties the journal. Call before any log opens. */
-  async recover(recovery: RecoveryOptions): Promise<void> {
-    if (!recovery.hasJournal) return
-    const { fileSystem, settings, setHasJournal } = this.#options
-    this.#header = await this.#recoverWithReserve(recovery)
-    if (this.#header?.ringSectors === ringSectorsOf(settings.fileBytes)) return
+  async recover(logDirectories: LogDirectories): Promise<void> {
+    if (!this.#files.meta.hasJournal) return
+    const { fileSystem } = this.#context
+    this.#header = await this.#recoverWithReserve(logDirectories)
+    if (this.#header?.ringSectors === ringSectorsOf(this.#settings.fileBytes)) return
     this.#header = null
-    await setHasJournal(false)
+    await this.#setHasJournal(false)
     await removeIfPresent(fileSystem, this.#path)
     await this.#reserve.release()
   }
@@ -104,9 +78,9 @@ export class JournalManager {
 
   /** Creates the journal and its reserve if they are missing. Call periodically, because both need free space. Never rejects. */
   prepare(): Promise<void> {
-    const { settings, failure, log } = this.#options
+    const { failure, log } = this.#context
     const isReady = this.journal.isStarted && this.#reserve.isHeld
-    if (!this.#isEnabled || settings.fileBytes === 0 || isReady || this.#isStopped || failure.hasFailed)
+    if (!this.#isEnabled || this.#settings.fileBytes === 0 || isReady || this.#isStopped || failure.hasFailed)
       return Promise.resolve()
     this.#preparation ??= this.#prepare()
       .catch((error: unknown) => {
@@ -127,7 +101,7 @@ export class JournalManager {
   }
 
   async #prepare(): Promise<void> {
-    const { unpooledFileSystem: fileSystem, cpu, log, setHasJournal } = this.#options
+    const { log } = this.#context
     const isStopped = (): boolean => this.#isStopped
     await this.#requireFreeSpace()
     await this.#reserve.acquire(isStopped)
@@ -135,23 +109,30 @@ export class JournalManager {
     if (this.#header === null || this.#isStopped) return
     if (!this.journal.isStarted) {
       const { ringSectors, startSequence } = this.#header
-      await setHasJournal(true)
+      await this.#setHasJournal(true)
       await this.#withFile(this.#path, (handle) =>
         this.#setHeader(handle, { ...this.#header!, isClosed: false }),
       )
-      const reserve = this.#reserve
-      const file = await JournalFile.open({ fileSystem, path: this.#path, cpu, ringSectors, reserve })
+      const file = await JournalFile.open(this.#context, ringSectors, this.#reserve)
       this.journal.start(file, startSequence)
     }
     this.#hasWarned = false
     log.info('journal-ready', { path: this.#path })
   }
 
+  /** Durably records in meta.json whether the directory has a journal. */
+  #setHasJournal(hasJournal: boolean): Promise<void> {
+    return this.#context.changeQueue.run(async () => {
+      const { meta } = this.#files
+      if (meta.hasJournal !== hasJournal) await this.#files.writeMeta({ ...meta, hasJournal })
+    })
+  }
+
   async #requireFreeSpace(): Promise<void> {
-    const { path, fileSystem, diskSpace, settings } = this.#options
+    const { path, fileSystem, diskSpace } = this.#context
     const hasReserve = await fileSystem.exists(joinPath(path, JOURNAL_RESERVE_FILE))
     const neededBytes =
-      (this.#header === null ? settings.fileBytes : 0) + (hasReserve ? 0 : settings.bufferBytes)
+      (this.#header === null ? this.#settings.fileBytes : 0) + (hasReserve ? 0 : this.#settings.bufferBytes)
     if (neededBytes === 0) return
     if (neededBytes > (diskSpace.space?.availableBytes ?? Number.POSITIVE_INFINITY) * FREE_SPACE_SHARE_MAX) {
       const remedy = 'Free space, or lower log.journal.bytes; until then each partition has its own fsync.'
@@ -162,23 +143,23 @@ export class JournalManager {
 
   /** @returns null if it was stopped. */
   async #createFile(isStopped: () => boolean): Promise<JournalHeader | null> {
-    const { fileSystem, path: directory, settings } = this.#options
+    const { fileSystem, path: directory } = this.#context
     const path = `${this.#path}.tmp`
-    const header = { ringSectors: ringSectorsOf(settings.fileBytes), startSequence: 0, isClosed: true }
+    const header = { ringSectors: ringSectorsOf(this.#settings.fileBytes), startSequence: 0, isClosed: true }
     await removeIfPresent(fileSystem, path)
-    if (!(await fillFile(fileSystem, { path, sizeBytes: settings.fileBytes, isStopped }))) return null
+    if (!(await fillFile(fileSystem, { path, sizeBytes: this.#settings.fileBytes, isStopped }))) return null
     await this.#withFile(path, (handle) => this.#setHeader(handle, header))
     await fileSystem.rename(path, this.#path)
     await fileSystem.syncDirectory(directory)
     return header
   }
 
-  async #recoverWithReserve(recovery: RecoveryOptions): Promise<JournalHeader | null> {
+  async #recoverWithReserve(logDirectories: LogDirectories): Promise<JournalHeader | null> {
     for (let isRetry = false; ; isRetry = true) {
       try {
-        return await this.#replayAndEmpty(recovery)
+        return await this.#replayAndEmpty(logDirectories)
       } catch (error) {
-        if (!isOutOfSpace(error) || this.#options.failure.hasFailed) throw error
+        if (!isOutOfSpace(error) || this.#context.failure.hasFailed) throw error
         if (isRetry) {
           const message = `The disk is too full to replay ${this.#path}. Free some space and start again; no record is lost.`
           throw new VltavaError('DISK_FULL', message, { cause: error })
@@ -189,8 +170,8 @@ export class JournalManager {
   }
 
   /** @returns the header of the emptied journal; null if the file is missing or has no valid header. */
-  async #replayAndEmpty(recovery: RecoveryOptions): Promise<JournalHeader | null> {
-    const { unpooledFileSystem: fileSystem, cpu } = this.#options
+  async #replayAndEmpty(logDirectories: LogDirectories): Promise<JournalHeader | null> {
+    const { unpooledFileSystem: fileSystem, cpu } = this.#context
     const handle = (await fileSystem.exists(this.#path))
       ? await fileSystem.open(this.#path, 'read-write')
       : null
@@ -198,11 +179,11 @@ export class JournalManager {
       const header = handle === null ? null : newestHeader(await readHeaderCopies(handle, cpu))
       if (handle === null || header === null) {
         const reason = handle === null ? 'the file is missing' : 'both copies of its header are corrupt'
-        if (!recovery.wasCleanShutdown) await this.#onCorruption(reason, recovery)
+        if (this.#files.cleanShutdownBrokerEpoch === null) await this.#onCorruption(reason, logDirectories)
         return null
       }
       if (header.isClosed) return header
-      await this.#replay(handle, header, recovery)
+      await this.#replay(handle, header, logDirectories)
       // The file is a ring of numbered sectors. Advance the numbers by a whole ring, because a torn write may have left valid sectors
       // anywhere in it.
       const emptied = { ...header, startSequence: header.startSequence + header.ringSectors, isClosed: true }
@@ -213,9 +194,8 @@ export class JournalManager {
     }
   }
 
-  async #replay(handle: FileHandle, header: JournalHeader, recovery: RecoveryOptions): Promise<void> {
-    const { fileSystem, cpu, log } = this.#options
-    const { logDirectories } = recovery
+  async #replay(handle: FileHandle, header: JournalHeader, logDirectories: LogDirectories): Promise<void> {
+    const { fileSystem, cpu, log } = this.#context
     const source = { handle, header, cpu }
     const summary = await summarizeJournal(source)
     const { entries, logs, incompleteLogs, tornLogs } = await replayJournal(
@@ -227,7 +207,7 @@ export class JournalManager {
     if (entries > 0) log.info('journal-replayed', { entries, logs })
     const [corruptSequence] = summary.corruptSequences
     if (corruptSequence !== undefined)
-      return this.#onCorruption(`sector ${corruptSequence} is corrupt`, recovery)
+      return this.#onCorruption(`sector ${corruptSequence} is corrupt`, logDirectories)
     const directoriesOf = (keys: Iterable<PartitionKey>): string[] =>
       Array.from(keys, (key) => logDirectories.get(key)!)
     for (const path of directoriesOf(incompleteLogs)) log.error('log-shorter-than-journal', { path })
@@ -240,9 +220,9 @@ export class JournalManager {
   }
 
   /** Nothing shows whose entries the corrupt sectors held, so every log may have lost its last records. */
-  async #onCorruption(reason: string, { logDirectories }: RecoveryOptions): Promise<void> {
+  async #onCorruption(reason: string, logDirectories: LogDirectories): Promise<void> {
     const next = 'the replicas of this directory cannot lead until they have caught up from other replicas'
-    this.#options.log.error('journal-damaged', { path: this.#path, reason, logs: logDirectories.size, next })
+    this.#context.log.error('journal-damaged', { path: this.#path, reason, logs: logDirectories.size, next })
     await this.#flagLogs([...logDirectories.values()], { endLost: true })
   }
 
@@ -251,20 +231,19 @@ export class JournalManager {
    * log. `tailDropped`: recovery truncated bytes that may have been acknowledged.
    */
   #flagLogs(directories: readonly string[], flags: Partial<StoredCorruption>): Promise<void> {
-    const { fileSystem, cpu, log } = this.#options
     return forEachConcurrently(directories, LOGS_FLAGGED_IN_PARALLEL, async (directory) => {
-      const file = new CorruptRangesFile({ fileSystem, cpu, log, directory })
+      const file = new CorruptRangesFile(this.#context, directory, this.#context.log)
       await file.write({ ...(await file.read()), ...flags })
     })
   }
 
   async #setHeader(handle: FileHandle, header: JournalHeader): Promise<void> {
-    await writeHeader(handle, header, this.#options.cpu)
+    await writeHeader(handle, header, this.#context.cpu)
     await handle.sync()
   }
 
   async #withFile(path: string, work: (handle: FileHandle) => Promise<void>): Promise<void> {
-    const handle = await this.#options.fileSystem.open(path, 'read-write')
+    const handle = await this.#context.fileSystem.open(path, 'read-write')
     try {
       await work(handle)
     } finally {

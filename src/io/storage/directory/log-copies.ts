@@ -39,7 +39,7 @@ export interface Tail {
 /** The size of the tail in bytes. It is an upper bound, because the offset index is sparse. */
 async function sizeOfTail({ log, offset }: Tail): Promise<number> {
   let sizeBytes = 0
-  for (const segment of log.files.segments.all.filter(({ endOffset }) => endOffset > offset)) {
+  for (const segment of log.context.segments.all.filter(({ endOffset }) => endOffset > offset)) {
     const firstOffset = Math.max(offset, segment.baseOffset)
     sizeBytes += await segment.use(
       async (view) => view.sizeBytes - view.offsetIndex.floor(firstOffset).position,
@@ -186,7 +186,7 @@ export class SavedTails {
 
   async #copy(tail: Tail, suffix: string): Promise<string | null> {
     const { log, offset } = tail
-    const { directory } = log.files.segments.context
+    const { directory } = log.context.segments.context
     const lastOffset = log.logEndOffset - 1
     const path = `${directory}.${offset}-${lastOffset}.${log.epochs.epochAt(lastOffset)}${suffix}`
     if (!(await copyTail(this.#fileSystem, tail, { path, partialPath: directory + PARTIAL_SUFFIX })))

@@ -1,11 +1,11 @@
 // Creates, lists and deletes the directories topics/<topic id>/<partition>. Beside them lie deleted logs that await their removal, logs
 // that were set aside for the operator, and saved tails (records that a follower copied before it truncated them). Entries with other names
 // are never touched.
+
 import { assert } from '../../../base/assert.ts'
-import { forEachConcurrently, type SerialExecutor } from '../../../base/async/concurrency.ts'
+import { forEachConcurrently } from '../../../base/async/concurrency.ts'
 import { type Deferred, deferred } from '../../../base/async/promises.ts'
-import type { Log } from '../../../base/log.ts'
-import { type Random, randomId } from '../../../base/random.ts'
+import { randomId } from '../../../base/random.ts'
 import {
   type Offset,
   type PartitionKey,
@@ -13,6 +13,7 @@ import {
   type TopicId,
   type TopicPartition,
 } from '../../../model/ids.ts'
+import type { DirectoryContext } from '../files/directory-context.ts'
 import {
   type FileSystem,
   fileErrorCodeOf,
@@ -50,34 +51,29 @@ export function isPartitionName(name: string): boolean {
   return PARTITION_NAME_PATTERN.test(name)
 }
 
-interface TopicDirectoriesOptions {
-  readonly fileSystem: FileSystem
-  readonly path: string
-  readonly random: Random
-  readonly log: Log
-}
-
 export class TopicDirectories {
   /** The logs that `setAside` has renamed, in this run or an earlier one. */
   readonly setAsidePaths = new Set<string>()
   readonly savedTails: SavedTails
-  readonly #options: TopicDirectoriesOptions
+  /** The partitions with a log here, open or not. A new one is added once its directory is durable. */
+  readonly partitions = new Map<PartitionKey, TopicPartition>()
+  readonly #context: DirectoryContext
+  readonly #path: string
 
-  constructor(options: TopicDirectoriesOptions) {
-    this.#options = options
-    this.savedTails = new SavedTails(options.fileSystem)
+  constructor(context: DirectoryContext) {
+    this.#context = context
+    this.#path = joinPath(context.path, 'topics')
+    this.savedTails = new SavedTails(context.fileSystem)
   }
 
   pathOf({ topicId, partition }: TopicPartition): string {
     return joinPath(this.#topicPath(topicId), String(partition))
   }
 
-  async scan(): Promise<{
-    readonly partitions: readonly TopicPartition[]
-    readonly deleted: readonly DeletedPartition[]
-  }> {
-    const { fileSystem, path, log } = this.#options
-    const partitions: TopicPartition[] = []
+  /** Finds the logs, the saved tails and the logs that were set aside. Returns the deleted logs that await their removal. */
+  async scan(): Promise<readonly DeletedPartition[]> {
+    const { fileSystem, log } = this.#context
+    const path = this.#path
     const deleted: DeletedPartition[] = []
     // Directories created by a killed process may not be durable yet, and later appends rely on them.
     await makeDurableDirectory(fileSystem, path)
@@ -92,9 +88,10 @@ export class TopicDirectories {
       for (const { name, isDirectory } of await fileSystem.list(topicPath)) {
         const entryPath = joinPath(topicPath, name)
         const [, partition, dueMs = 0] = (isDirectory && DELETED_DIRECTORY_NAME.exec(name)) || []
-        if (isDirectory && isPartitionName(name))
-          partitions.push({ topicId: topic.name, partition: Number(name) })
-        else if (partition !== undefined) {
+        if (isDirectory && isPartitionName(name)) {
+          const found = { topicId: topic.name, partition: Number(name) }
+          this.partitions.set(partitionKey(found.topicId, found.partition), found)
+        } else if (partition !== undefined) {
           const topicPartition = { topicId: topic.name, partition: Number(partition) }
           deleted.push({ partition: topicPartition, path: entryPath, dueMs: Number(dueMs) })
         } else if (isDirectory && name.includes(SET_ASIDE_INFIX)) this.setAsidePaths.add(entryPath)
@@ -104,24 +101,24 @@ export class TopicDirectories {
       }
       await this.#removeIfEmpty(topicPath)
     }
-    return { partitions, deleted }
+    return deleted
   }
 
   /** Creates a partition directory if it is absent. It is durable only after `syncCreated`. */
   create(partition: TopicPartition): Promise<void> {
-    return this.#options.fileSystem.makeDirectory(this.pathOf(partition))
+    return this.#context.fileSystem.makeDirectory(this.pathOf(partition))
   }
 
   /** Makes the directories of these topics and their partitions durable, including those that a failed attempt has left. */
   async syncCreated(topicIds: Iterable<TopicId>): Promise<void> {
-    const { fileSystem, path } = this.#options
-    await fileSystem.syncDirectory(path)
+    const { fileSystem } = this.#context
+    await fileSystem.syncDirectory(this.#path)
     for (const topicId of topicIds) await fileSystem.syncDirectory(this.#topicPath(topicId))
   }
 
   /** Durably renames a partition directory to `.deleted`; on error nothing changes. Returns null if it does not exist. */
   async markDeleted(partition: TopicPartition, dueMs: number): Promise<DeletedPartition | null> {
-    const { fileSystem, random } = this.#options
+    const { fileSystem, random } = this.#context
     const path = this.pathOf(partition)
     const suffix = randomId(random, 9)
     const deletedPath = `${path}.${dueMs}-${suffix}.deleted`
@@ -142,7 +139,7 @@ export class TopicDirectories {
 
   /** Durably renames a partition directory to a name that no node opens or deletes. Returns the new path. */
   async setAside(partition: TopicPartition, label: string): Promise<string> {
-    const { fileSystem } = this.#options
+    const { fileSystem } = this.#context
     const path = this.pathOf(partition)
     const keptPath = path + SET_ASIDE_INFIX + label
     // An earlier attempt may have failed after the rename.
@@ -153,13 +150,13 @@ export class TopicDirectories {
   }
 
   async removeDeleted({ partition, path }: DeletedPartition): Promise<void> {
-    await removeTree(this.#options.fileSystem, path)
+    await removeTree(this.#context.fileSystem, path)
     await this.#removeIfEmpty(this.#topicPath(partition.topicId))
   }
 
   async #removeIfEmpty(path: string): Promise<void> {
     try {
-      await this.#options.fileSystem.removeDirectory(path)
+      await this.#context.fileSystem.removeDirectory(path)
     } catch (error) {
       const code = fileErrorCodeOf(error)
       if (code !== 'ENOTEMPTY' && code !== 'EEXIST' && code !== 'ENOENT') throw error
@@ -168,21 +165,12 @@ export class TopicDirectories {
 
   #topicPath(topicId: string): string {
     assert(isTopicId(topicId), `${topicId} is no topic id`)
-    return joinPath(this.#options.path, topicId)
+    return joinPath(this.#path, topicId)
   }
 }
 
 /** Low, so that creations leave threads to appends. */
 const FILE_CALLS_IN_FLIGHT_MAX = 4
-
-interface LogCreatorOptions {
-  readonly files: DirectoryFiles
-  readonly topics: TopicDirectories
-  /** Keeps a deletion from removing the directory of a topic during a creation. */
-  readonly directoryChangeQueue: SerialExecutor
-  /** Each partition is added to this map once its directory is durable. */
-  readonly partitionsOnDisk: Map<PartitionKey, TopicPartition>
-}
 
 interface Creation {
   readonly key: PartitionKey
@@ -201,12 +189,16 @@ interface Creation {
  *   4. Open the log.
  */
 export class LogCreator {
-  readonly #options: LogCreatorOptions
+  readonly #context: DirectoryContext
+  readonly #files: DirectoryFiles
+  readonly #topics: TopicDirectories
   /** The group that has not started yet. */
   #waiting: Set<Creation> | null = null
 
-  constructor(options: LogCreatorOptions) {
-    this.#options = options
+  constructor(context: DirectoryContext, files: DirectoryFiles, topics: TopicDirectories) {
+    this.#context = context
+    this.#files = files
+    this.#topics = topics
   }
 
   /** Resolves to the result of `open`, which is called once the log durably exists. */
@@ -220,9 +212,10 @@ export class LogCreator {
 
   #queueGroup(): Set<Creation> {
     const group = new Set<Creation>()
-    // Start in a microtask, so that the partitions of one metadata change are in one group.
+    // Start in a microtask, so that the partitions of one metadata change are in one group. The queue keeps a deletion from removing the
+    // directory of a topic during a creation.
     Promise.resolve()
-      .then(() => this.#options.directoryChangeQueue.run(() => this.#createGroup(group)))
+      .then(() => this.#context.changeQueue.run(() => this.#createGroup(group)))
       .catch((error: unknown) => {
         if (this.#waiting === group) this.#waiting = null
         for (const { done } of group) done.reject(error)
@@ -231,14 +224,14 @@ export class LogCreator {
   }
 
   async #createGroup(group: Set<Creation>): Promise<void> {
-    const { files, topics, partitionsOnDisk } = this.#options
+    const topics = this.#topics
     this.#waiting = null
-    await files.removeFromCheckpoints(keysOf(group))
+    await this.#files.removeFromCheckpoints(keysOf(group))
     await runStep(group, ({ partition }) => topics.create(partition))
     if (group.size === 0) return
     await topics.syncCreated(new Set(Array.from(group, ({ partition }) => partition.topicId)))
-    for (const { key, partition } of group) partitionsOnDisk.set(key, partition)
-    await files.persistLogCreations(keysOf(group))
+    for (const { key, partition } of group) topics.partitions.set(key, partition)
+    await this.#files.persistLogCreations(keysOf(group))
     await runStep(group, ({ open, done }) => open().then(done.resolve))
   }
 }

@@ -21,14 +21,6 @@ export interface FileDependencies {
   readonly cpu: ChecksumsAndCodecs
 }
 
-interface AtomicFileOptions extends FileDependencies {
-  readonly path: string
-  /** The kind of content; detects a file stored under the wrong name. */
-  readonly format: string
-  /** The version this release writes, and the newest it reads; 1 or more. */
-  readonly version: number
-}
-
 const CRC_FIELD_PREFIX = '{"crc32c":"'
 const CRC_FIELD_SUFFIX = '",'
 const CRC_DIGITS = 8
@@ -37,15 +29,23 @@ const CRC_COVERAGE_START = CRC_FIELD_PREFIX.length + CRC_DIGITS + CRC_FIELD_SUFF
 /** Calls of `write` must not overlap. */
 export class AtomicFile {
   readonly path: string
-  readonly #options: AtomicFileOptions
+  readonly #fileSystem: FileSystem
+  readonly #cpu: ChecksumsAndCodecs
+  /** The kind of content; detects a file stored under the wrong name. */
+  readonly #format: string
+  /** The version this release writes, and the newest it reads; 1 or more. */
+  readonly #version: number
 
-  constructor(options: AtomicFileOptions) {
-    this.path = options.path
-    this.#options = options
+  constructor({ fileSystem, cpu }: FileDependencies, path: string, format: string, version: number) {
+    this.path = path
+    this.#fileSystem = fileSystem
+    this.#cpu = cpu
+    this.#format = format
+    this.#version = version
   }
 
   async read(): Promise<AtomicFileContent> {
-    const bytes = await readSmallFile(this.#options.fileSystem, this.path)
+    const bytes = await readSmallFile(this.#fileSystem, this.path)
     return bytes === null ? { status: 'absent' } : this.#parse(bytes)
   }
 
@@ -54,7 +54,7 @@ export class AtomicFile {
    * @param data a JSON value.
    */
   async write(data: unknown): Promise<void> {
-    const { fileSystem } = this.#options
+    const fileSystem = this.#fileSystem
     const temporary = `${this.path}.tmp`
     const content = this.#serialize(data)
     const handle = await fileSystem.open(temporary, 'create')
@@ -73,22 +73,22 @@ export class AtomicFile {
 
   /** Removes the file durably. If it is already gone, this still makes the earlier removal durable. */
   async remove(): Promise<void> {
-    await removeIfPresent(this.#options.fileSystem, this.path)
-    await this.#options.fileSystem.syncDirectory(directoryOf(this.path))
+    await removeIfPresent(this.#fileSystem, this.path)
+    await this.#fileSystem.syncDirectory(directoryOf(this.path))
   }
 
   /** The error to throw when `read` returns the status `newer`: a newer release wrote the file. */
   unsupportedVersionError(version: number): VltavaError {
     return new VltavaError(
       'UNSUPPORTED_VERSION',
-      `${this.path} has format version ${version}; this release reads up to ${this.#options.version}. ` +
+      `${this.path} has format version ${version}; this release reads up to ${this.#version}. ` +
         'Start the release that wrote it or a later one.',
     )
   }
 
   #serialize(data: unknown): Uint8Array {
-    const { cpu, format, version } = this.#options
-    const document = JSON.stringify({ format, version, data })
+    const cpu = this.#cpu
+    const document = JSON.stringify({ format: this.#format, version: this.#version, data })
     const covered = `${document.slice(1)}\n`
     const crc = cpu.crc32c(cpu.encodeUtf8(covered))
     return cpu.encodeUtf8(`${CRC_FIELD_PREFIX}${toHex(crc)}${CRC_FIELD_SUFFIX}${covered}`)
@@ -96,16 +96,16 @@ export class AtomicFile {
 
   #parse(bytes: Uint8Array): AtomicFileContent {
     if (bytes.length <= CRC_COVERAGE_START) return corruptFileContent(`it has ${bytes.length} bytes`)
-    const crc = toHex(this.#options.cpu.crc32c(bytes.subarray(CRC_COVERAGE_START)))
-    const json = this.#options.cpu.decodeUtf8(bytes)
+    const crc = toHex(this.#cpu.crc32c(bytes.subarray(CRC_COVERAGE_START)))
+    const json = this.#cpu.decodeUtf8(bytes)
     if (!json.startsWith(`${CRC_FIELD_PREFIX}${crc}${CRC_FIELD_SUFFIX}`))
       return corruptFileContent('its checksum is wrong')
     const document: unknown = JSON.parse(json)
     if (!isObject(document)) return corruptFileContent('it is no object')
     const { format, version, data } = document
-    if (format !== this.#options.format || typeof version !== 'number')
-      return corruptFileContent(`it is no ${this.#options.format}`)
-    return version > this.#options.version ? { status: 'newer', version } : { status: 'ok', data }
+    if (format !== this.#format || typeof version !== 'number')
+      return corruptFileContent(`it is no ${this.#format}`)
+    return version > this.#version ? { status: 'newer', version } : { status: 'ok', data }
   }
 }
 

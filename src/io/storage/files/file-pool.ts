@@ -8,22 +8,20 @@ import type { Log } from '../../../base/log.ts'
 import { isOutOfDescriptors, type OpenMode, posixError } from './file-system.ts'
 import type { FsyncGuardedFileHandle, FsyncGuardedFileSystem } from './fsync-guarded-file-system.ts'
 
-interface FilePoolOptions {
-  readonly fileSystem: FsyncGuardedFileSystem
-  readonly openFilesMax: number
-  readonly log: Log
-}
-
 export class FilePool implements FsyncGuardedFileSystem {
-  readonly #options: FilePoolOptions
+  readonly #fileSystem: FsyncGuardedFileSystem
+  readonly #openFilesMax: number
+  readonly #log: Log
   /** Idle open files, least recently used first. */
   readonly #idleFiles = new Set<PooledFile>()
   readonly #descriptorWaiters: Deferred<void>[] = []
   #openDescriptorCount = 0
   #closeUnusedPassCount = 0
 
-  constructor(options: FilePoolOptions) {
-    this.#options = options
+  constructor(fileSystem: FsyncGuardedFileSystem, openFilesMax: number, log: Log) {
+    this.#fileSystem = fileSystem
+    this.#openFilesMax = openFilesMax
+    this.#log = log
   }
 
   /**
@@ -38,7 +36,6 @@ export class FilePool implements FsyncGuardedFileSystem {
 
   /** Closes the descriptors that have been idle since the previous call. */
   async closeUnused(): Promise<void> {
-    const { log } = this.#options
     let closed = 0
     for (const file of this.#idleFiles) {
       if (file.closeUnusedCountWhenIdle >= this.#closeUnusedPassCount) break
@@ -47,16 +44,16 @@ export class FilePool implements FsyncGuardedFileSystem {
       await file.evict()
       closed++
     }
-    if (closed > 0) log.debug('unused-files-closed', { closed, open: this.#openDescriptorCount })
+    if (closed > 0) this.#log.debug('unused-files-closed', { closed, open: this.#openDescriptorCount })
     this.#closeUnusedPassCount++
   }
 
   /** Opens a file, waiting if the pool is exhausted. */
   async acquire(path: string, mode: OpenMode): Promise<FsyncGuardedFileHandle> {
-    while (this.#openDescriptorCount >= this.#options.openFilesMax) await this.#freeDescriptor()
+    while (this.#openDescriptorCount >= this.#openFilesMax) await this.#freeDescriptor()
     this.#openDescriptorCount++
     try {
-      return await this.#retryIfOutOfDescriptors(() => this.#options.fileSystem.open(path, mode))
+      return await this.#retryIfOutOfDescriptors(() => this.#fileSystem.open(path, mode))
     } catch (error) {
       this.#onDescriptorClosed()
       throw error
@@ -86,39 +83,39 @@ export class FilePool implements FsyncGuardedFileSystem {
   }
 
   list(directory: string) {
-    return this.#retryIfOutOfDescriptors(() => this.#options.fileSystem.list(directory))
+    return this.#retryIfOutOfDescriptors(() => this.#fileSystem.list(directory))
   }
 
   syncDirectory(path: string) {
-    return this.#retryIfOutOfDescriptors(() => this.#options.fileSystem.syncDirectory(path))
+    return this.#retryIfOutOfDescriptors(() => this.#fileSystem.syncDirectory(path))
   }
 
   exists(path: string) {
-    return this.#options.fileSystem.exists(path)
+    return this.#fileSystem.exists(path)
   }
 
   link(path: string, newPath: string) {
-    return this.#options.fileSystem.link(path, newPath)
+    return this.#fileSystem.link(path, newPath)
   }
 
   rename(path: string, newPath: string) {
-    return this.#options.fileSystem.rename(path, newPath)
+    return this.#fileSystem.rename(path, newPath)
   }
 
   remove(path: string) {
-    return this.#options.fileSystem.remove(path)
+    return this.#fileSystem.remove(path)
   }
 
   makeDirectory(path: string) {
-    return this.#options.fileSystem.makeDirectory(path)
+    return this.#fileSystem.makeDirectory(path)
   }
 
   removeDirectory(path: string) {
-    return this.#options.fileSystem.removeDirectory(path)
+    return this.#fileSystem.removeDirectory(path)
   }
 
   space(path: string) {
-    return this.#options.fileSystem.space(path)
+    return this.#fileSystem.space(path)
   }
 
   #onDescriptorClosed(): void {

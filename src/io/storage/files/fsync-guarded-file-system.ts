@@ -12,21 +12,21 @@ export interface FsyncGuardedFileSystem extends FileSystem {
   open(path: string, mode: OpenMode): Promise<FsyncGuardedFileHandle>
 }
 
-interface FsyncGuard {
-  /** Marked as failed by the first failed fsync; no fsync runs after that. */
-  readonly failure: StorageFailure
-  readonly limiter: FlushLimiter
-}
-
-export function guardFileSystemFsyncs(fileSystem: FileSystem, guard: FsyncGuard): FsyncGuardedFileSystem {
+/** The first failed fsync marks `failure`, and no fsync runs after that. */
+export function guardFileSystemFsyncs(
+  fileSystem: FileSystem,
+  failure: StorageFailure,
+  flushesMax: number,
+): FsyncGuardedFileSystem {
+  const limiter = new FlushLimiter(flushesMax)
   const guardedSync = (sync: () => Promise<void>): Promise<void> =>
-    guard.limiter.run(async () => {
-      guard.failure.throwIfFailed()
+    limiter.run(async () => {
+      failure.throwIfFailed()
       try {
         await sync()
       } catch (error) {
         // EMFILE and ENFILE mean that the directory fsync never started, so it can be retried.
-        if (!isOutOfDescriptors(error)) guard.failure.markFailed(error)
+        if (!isOutOfDescriptors(error)) failure.markFailed(error)
         throw error
       }
     })
@@ -69,7 +69,7 @@ function guardHandleFsyncs(
  * A FIFO semaphore for the fsyncs of one data directory. Each fsync occupies a libuv pool thread, for seconds if the disk stalls;
  * reads, DNS and compression need the other threads (STO-18).
  */
-export class FlushLimiter {
+class FlushLimiter {
   readonly #concurrentFsyncsMax: number
   readonly #permitWaiters: (() => void)[] = []
   #runningFsyncCount = 0

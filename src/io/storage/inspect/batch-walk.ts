@@ -1,7 +1,7 @@
 // Iterates over a whole log file for `log dump` and `log verify`, with the scan that recovery uses. Where that scan stops at
 // invalid bytes, this one reports them and continues with the next valid batch.
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import { type ReadableFile, readRange } from '../files/file-system.ts'
+import { type FileRange, type ReadableFile, readRange } from '../files/file-system.ts'
 import { type BatchScanPosition, hasValidCrc, type ScannedBatch, scanBatches } from '../segment/batch-scan.ts'
 import { findHeaders } from '../segment/batch-verifier.ts'
 
@@ -19,27 +19,22 @@ export interface InvalidBytes {
   readonly reason: string
 }
 
-interface BatchWalkOptions {
-  readonly handle: ReadableFile
-  readonly cpu: ChecksumsAndCodecs
-  /** The file position to start at; must be a batch boundary. */
-  readonly position: number
-  /** The file position to stop at; a running broker may be writing the bytes after it. */
-  readonly endPosition: number
-}
-
 /** Bytes of batches that are buffered before they are yielded. */
 const READ_AHEAD_MAX_BYTES = 4 * 1024 * 1024
 /** The read-ahead right after invalid bytes; small, because further corruption would discard it again. */
 const READ_AHEAD_MIN_BYTES = 16 * 1024
 const READ_CHUNK_MAX_BYTES = 1024 * 1024
 
-/** Every byte of the range belongs to exactly one yielded item. */
+/**
+ * Every byte of the range belongs to exactly one yielded item.
+ * @param range starts at a batch boundary. A running broker may be writing the bytes after it.
+ */
 export async function* walkBatches(
-  options: BatchWalkOptions,
+  handle: ReadableFile,
+  cpu: ChecksumsAndCodecs,
+  { position, endPosition }: FileRange,
 ): AsyncGenerator<CrcCheckedBatch | InvalidBytes> {
-  const { handle, cpu, endPosition } = options
-  let start: BatchScanPosition = { position: options.position, offset: 0, leaderEpoch: -1 }
+  let start: BatchScanPosition = { position, offset: 0, leaderEpoch: -1 }
   let stepBytes = READ_AHEAD_MAX_BYTES
   while (start.position < endPosition) {
     const batches: CrcCheckedBatch[] = []
@@ -64,14 +59,16 @@ export async function* walkBatches(
     start = end
     stepBytes = corruption === null ? Math.min(2 * stepBytes, READ_AHEAD_MAX_BYTES) : READ_AHEAD_MIN_BYTES
     if (corruption === null) continue
-    start = { ...end, position: await nextValidPosition(options, end) }
+    start = { ...end, position: await nextValidPosition(handle, cpu, end, endPosition) }
     yield { kind: 'garbage', position: end.position, endPosition: start.position, reason: corruption }
   }
 }
 
 async function nextValidPosition(
-  { handle, cpu, endPosition }: BatchWalkOptions,
+  handle: ReadableFile,
+  cpu: ChecksumsAndCodecs,
   corruption: BatchScanPosition,
+  endPosition: number,
 ): Promise<number> {
   const headers = findHeaders(
     { handle, sizeBytes: endPosition, corruption },

@@ -30,7 +30,7 @@ import { readOnlyFileSystem } from '../files/file-system-views.ts'
 import { JOURNAL_FILE, type JournalBatches } from '../journal/journal-file.ts'
 import { lastBaseOffsetOf, segmentFiles } from '../segment/segment-files.ts'
 import type { OffsetPosition, TimeIndexEntry } from '../segment/segment-indexes.ts'
-import { ABORTED_INDEX_FORMAT, decodeAborts } from '../state/producer-snapshot.ts'
+import { ABORTED_INDEX_FORMAT, ABORTED_INDEX_VERSION, decodeAborts } from '../state/producer-snapshot.ts'
 import { type CrcCheckedBatch, walkBatches } from './batch-walk.ts'
 import { type DirectoryOverview, logDirectoryLayout, readOverview } from './directory-layout.ts'
 import { type JournalItem, walkJournal } from './journal-inspection.ts'
@@ -129,7 +129,12 @@ async function* dumpAbortedIndex(
   { fileSystem, cpu, path, fromOffset }: DumpOptions,
   name: string,
 ): AsyncGenerator<DumpItem> {
-  const content = await new AtomicFile({ fileSystem, cpu, path, ...ABORTED_INDEX_FORMAT }).read()
+  const content = await new AtomicFile(
+    { fileSystem, cpu },
+    path,
+    ABORTED_INDEX_FORMAT,
+    ABORTED_INDEX_VERSION,
+  ).read()
   const entries = content.status === 'ok' ? decodeAborts(content.data) : null
   if (entries !== null) {
     for (const entry of entries)
@@ -149,7 +154,7 @@ async function* dumpSegment(options: DumpOptions, baseOffset: Offset): AsyncGene
   try {
     const endPosition = await handle.size()
     const position = await dumpStartPosition(options, handle, baseOffset)
-    for await (const found of walkBatches({ handle, cpu, position, endPosition })) {
+    for await (const found of walkBatches(handle, cpu, { position, endPosition })) {
       if (found.kind === 'garbage') {
         const bytes = found.endPosition - found.position
         yield { type: 'garbage', position: found.position, bytes, reason: found.reason }
@@ -207,12 +212,7 @@ async function journaledBatches(
     return part.length
   }
   const batches: CrcCheckedBatch[] = []
-  for await (const found of walkBatches({
-    handle: { read },
-    cpu,
-    position,
-    endPosition: position + bytes.length,
-  }))
+  for await (const found of walkBatches({ read }, cpu, { position, endPosition: position + bytes.length }))
     if (found.kind === 'batch' && found.nextOffset > fromOffset) batches.push(found)
   return batches
 }
@@ -265,7 +265,7 @@ async function dumpStartPosition(
   )
   if (entry === undefined) return 0
   const endPosition = await handle.size()
-  const first = await walkBatches({ handle, cpu, position: entry.position, endPosition }).next()
+  const first = await walkBatches(handle, cpu, { position: entry.position, endPosition }).next()
   const isEntryValid =
     first.done !== true && first.value.kind === 'batch' && first.value.baseOffset === entry.offset
   return isEntryValid ? entry.position : 0

@@ -97,7 +97,7 @@ class SegmentCheck {
   async run(): Promise<CheckedSegment> {
     const { cpu, signal } = this.#options
     const { handle, sizeBytes } = this.#file
-    for await (const found of walkBatches({ handle, cpu, position: 0, endPosition: sizeBytes })) {
+    for await (const found of walkBatches(handle, cpu, { position: 0, endPosition: sizeBytes })) {
       signal.throwIfAborted()
       const problem = this.#validateBatch(found)
       if (problem !== null) {

@@ -160,7 +160,7 @@ export async function readStateFile(
 ): Promise<StateFile> {
   const { format = as, version, isVital = false, isValid, whenDamaged } = STATE_FILES[as]!
   const path = joinPath(directory, name)
-  const content = await new AtomicFile({ fileSystem, cpu, path, format, version }).read()
+  const content = await new AtomicFile({ fileSystem, cpu }, path, format, version).read()
   if (content.status === 'damaged') return { ...content, isVital, whenDamaged }
   if (content.status === 'ok' && !isValid(content.data)) {
     return { status: 'damaged', reason: `it does not hold what a ${format} does`, isVital, whenDamaged }

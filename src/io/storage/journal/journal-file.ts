@@ -2,11 +2,13 @@
 // 512-byte sectors. One write of the journal is a *round*, which fills whole sectors. Sectors are numbered without end, and sector n lies
 // in slot n mod the ring size. The quotient is its generation, so a sector left over from an earlier pass never has the expected sequence
 // number.
+
 import { isZero, viewOf } from '../../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { messageWithCauses } from '../../../base/errors.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset, PartitionKey } from '../../../model/ids.ts'
+import type { DirectoryContext } from '../files/directory-context.ts'
 import {
   type FileHandle,
   type FileSystem,
@@ -239,15 +241,6 @@ function getSequence(view: DataView, at: number): number {
 /** A wipe writes this many sectors at a time. Few, because the fsync of a round may have to flush them too. */
 const WIPE_CHUNK_SECTORS = 512
 
-interface JournalFileOptions {
-  readonly fileSystem: FileSystem
-  readonly path: string
-  readonly cpu: ChecksumsAndCodecs
-  readonly ringSectors: number
-  /** Disk space that was set aside. It is released if a write finds the disk full. */
-  readonly reserve: DiskReserve
-}
-
 /** Writes both copies of the header, without an fsync. */
 export async function writeHeader(
   handle: FileHandle,
@@ -267,24 +260,39 @@ export async function writeHeader(
  */
 export class JournalFile {
   readonly ringSectors: number
-  readonly #options: JournalFileOptions
+  readonly #context: DirectoryContext
+  /** Disk space that was set aside. It is released if a write finds the disk full. */
+  readonly #reserve: DiskReserve
   readonly #handle: FileHandle
   readonly #writeThroughHandle: FileHandle | null
   /** The zeros that are being written, and the first sequence number that reuses their slots. `done` never rejects. */
   #wipe: { readonly reusedAt: number; readonly done: Promise<unknown> } | null = null
 
-  private constructor(options: JournalFileOptions, handle: FileHandle, writeThrough: FileHandle | null) {
-    this.ringSectors = options.ringSectors
-    this.#options = options
+  private constructor(
+    context: DirectoryContext,
+    ringSectors: number,
+    reserve: DiskReserve,
+    handle: FileHandle,
+    writeThrough: FileHandle | null,
+  ) {
+    this.ringSectors = ringSectors
+    this.#context = context
+    this.#reserve = reserve
     this.#handle = handle
     this.#writeThroughHandle = writeThrough
   }
 
-  static async open(options: JournalFileOptions): Promise<JournalFile> {
-    const { fileSystem, path } = options
+  static async open(
+    context: DirectoryContext,
+    ringSectors: number,
+    reserve: DiskReserve,
+  ): Promise<JournalFile> {
+    const fileSystem = context.unpooledFileSystem
+    const path = joinPath(context.path, JOURNAL_FILE)
     const handle = await fileSystem.open(path, 'read-write')
     try {
-      return new JournalFile(options, handle, (await fileSystem.openWriteThrough?.(path)) ?? null)
+      const writeThrough = (await fileSystem.openWriteThrough?.(path)) ?? null
+      return new JournalFile(context, ringSectors, reserve, handle, writeThrough)
     } catch (error) {
       await handle.close()
       throw error
@@ -309,7 +317,7 @@ export class JournalFile {
         if ((await handle.write([sectors], position)) === sectors.length) return
       } catch (error) {
         if (!isOutOfSpace(error)) throw error
-        await this.#options.reserve.release()
+        await this.#reserve.release()
       }
     }
     await this.#retryIfOutOfSpace(async () => {
@@ -345,7 +353,7 @@ export class JournalFile {
       await this.sync().catch((cause: unknown) => {
         throw new VltavaError(
           'STORAGE_ERROR',
-          `The fsync of ${this.#options.path} failed: ${messageWithCauses(cause)}`,
+          `The fsync of ${joinPath(this.#context.path, JOURNAL_FILE)} failed: ${messageWithCauses(cause)}`,
         )
       })
     }
@@ -353,8 +361,10 @@ export class JournalFile {
 
   /** Durably sets where replay starts. */
   async writeHeader(header: Omit<JournalHeader, 'ringSectors'>): Promise<void> {
-    const { ringSectors, cpu } = this.#options
-    await this.#retryIfOutOfSpace(() => writeHeader(this.#handle, { ...header, ringSectors }, cpu))
+    const { ringSectors } = this
+    await this.#retryIfOutOfSpace(() =>
+      writeHeader(this.#handle, { ...header, ringSectors }, this.#context.cpu),
+    )
     await this.sync()
   }
 
@@ -372,7 +382,7 @@ export class JournalFile {
       await write()
     } catch (error) {
       if (!isOutOfSpace(error)) throw error
-      await this.#options.reserve.release()
+      await this.#reserve.release()
       await write()
     }
   }

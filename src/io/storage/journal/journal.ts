@@ -14,12 +14,10 @@
 
 import { forEachConcurrently } from '../../../base/async/concurrency.ts'
 import { type Deferred, deferred } from '../../../base/async/promises.ts'
-import type { Clock, Timer } from '../../../base/clock.ts'
-import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
-import type { Log } from '../../../base/log.ts'
+import type { Timer } from '../../../base/clock.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { MemoryUse } from '../../../model/memory-budgets.ts'
-import type { DiskSpaceLimit, StorageFailure } from '../files/disk-health.ts'
+import type { DirectoryContext } from '../files/directory-context.ts'
 import { isOutOfSpace, isTransientFailure, SECTOR_BYTES } from '../files/file-system.ts'
 import type { WriteBufferUsage } from '../segment/open-segment.ts'
 import {
@@ -61,7 +59,7 @@ const NO_OFFSET = -1
 /** The journal's view of a log. It calls `onJournalWritten` and `onJournalSynced` in one loop for all logs, so they must not throw. */
 export interface JournaledLog {
   onJournalWritten(endOffset: Offset): void
-  onJournalSynced(endOffset: Offset): void
+  readonly flusher: { onJournalSynced(endOffset: Offset): void }
   /** Writes the buffered bytes to the segment file. */
   writeBack(): Promise<void>
   /** Like `writeBack`, and fsyncs the segment. */
@@ -105,19 +103,11 @@ export interface JournalStats {
   readonly overflowAppends: number
 }
 
-interface JournalOptions {
-  readonly settings: JournalSettings
-  readonly clock: Clock
-  readonly cpu: ChecksumsAndCodecs
-  readonly log: Log
-  readonly failure: StorageFailure
-  readonly diskSpace: DiskSpaceLimit
-  readonly reserve: DiskReserve
-}
-
 export class Journal {
   readonly writeBuffers: WriteBufferUsage = { usedBytes: 0 }
-  readonly #options: JournalOptions
+  readonly #context: DirectoryContext
+  readonly #settings: JournalSettings
+  readonly #reserve: DiskReserve
   readonly #liveLogs = new Set<JournalProgress>()
   readonly #writeBuffersMaxBytes: number
   readonly #roundMaxSectors: number
@@ -135,17 +125,19 @@ export class Journal {
   #maintenance: Promise<void> | null = null
   #isClosing = false
 
-  constructor(options: JournalOptions) {
-    const { bufferBytes } = options.settings
+  constructor(context: DirectoryContext, settings: JournalSettings, reserve: DiskReserve) {
+    const { bufferBytes } = settings
     const roundMaxBytes = 2 ** Math.floor(Math.log2(bufferBytes / ROUND_BUFFER_DIVISOR))
-    this.#options = options
+    this.#context = context
+    this.#settings = settings
+    this.#reserve = reserve
     this.#roundMaxSectors = roundMaxBytes / SECTOR_BYTES
     this.#writeBuffersMaxBytes = bufferBytes - 2 * roundMaxBytes
   }
 
   /** @param startSequence as in the durable header of the file, which has no entries. */
   start(file: JournalFile, startSequence: number): void {
-    const writer = new JournalWriter(this.#options, file, startSequence, () => this.#maintainIfDue())
+    const writer = new JournalWriter(this.#context, file, startSequence, () => this.#maintainIfDue())
     this.#startSequence = startSequence
     this.#active = { file, writer }
     this.#maintainIfDue()
@@ -157,7 +149,7 @@ export class Journal {
 
   get memory(): MemoryUse {
     const usedBytes = this.writeBuffers.usedBytes + (this.#active?.writer.memoryBytes ?? 0)
-    return { usedBytes, limitBytes: this.#options.settings.bufferBytes }
+    return { usedBytes, limitBytes: this.#settings.bufferBytes }
   }
 
   get stats(): JournalStats {
@@ -167,7 +159,7 @@ export class Journal {
       writtenBytes: writer?.writtenBytes ?? 0,
       syncs: writer?.syncs ?? 0,
       checkpoints: this.#checkpoints,
-      isActive: this.isStarted && this.#options.reserve.isHeld,
+      isActive: this.isStarted && this.#reserve.isHeld,
       usedBytes: this.#usedSectors * SECTOR_BYTES,
       sizeBytes: (this.#active?.file.ringSectors ?? 0) * SECTOR_BYTES,
       overflowAppends: this.#overflowAppends,
@@ -180,8 +172,8 @@ export class Journal {
    * @param isAckedOnWrite whether a producer waits for the write and must not wait for an fsync.
    */
   accepts(sizeBytes: number, bufferGrowthBytes: number, isAckedOnWrite: boolean): boolean {
-    const { settings, reserve } = this.#options
-    if (this.#active === null || sizeBytes > settings.appendMaxBytes || !reserve.isHeld) return false
+    if (this.#active === null || sizeBytes > this.#settings.appendMaxBytes || !this.#reserve.isHeld)
+      return false
     const { file, writer } = this.#active
     if (isAckedOnWrite) {
       writer.keepSyncsSeparate()
@@ -199,7 +191,7 @@ export class Journal {
 
   /** Call for each write that has gone straight to a segment. */
   onBypassed(sizeBytes: number): void {
-    if (this.isStarted && sizeBytes <= this.#options.settings.appendMaxBytes) this.#overflowAppends++
+    if (this.isStarted && sizeBytes <= this.#settings.appendMaxBytes) this.#overflowAppends++
   }
 
   /** Call only if `accepts` has just returned true. Resolves when the entry is written. */
@@ -224,7 +216,7 @@ export class Journal {
     log.forgetUnsynced()
     for (let copy = 0; copy < FENCE_SECTORS && log.lastSequence >= 0; copy++) {
       const { writer } = this.#active!
-      this.#options.failure.throwIfFailed()
+      this.#context.failure.throwIfFailed()
       await writer.addFence(log)
       await writer.sync()
     }
@@ -233,16 +225,19 @@ export class Journal {
 
   /** Call when a write-back has failed. Resolves to whether space was freed, so that a retry may succeed. */
   async onWriteBackFailed(error: unknown): Promise<boolean> {
-    const { diskSpace, reserve, failure } = this.#options
+    const { diskSpace, failure } = this.#context
     // The records are acknowledged and cannot be rolled back. A restart replays them from the journal.
     if (!isTransientFailure(error)) failure.markFailed(error)
     if (!isOutOfSpace(error)) return false
     diskSpace.writeFailed(error)
-    await reserve.release()
+    await this.#reserve.release()
     return true
   }
 
-  /** Frees and wipes all entries that exist now. Rejects if the disk is full or the directory has failed. */
+  /**
+   * Moves all journaled records into their segments, durably, and wipes their entries. The journal also does this by itself. Rejects if
+   * the disk is full or the directory has failed.
+   */
   async checkpoint(): Promise<void> {
     while (this.#maintenance !== null) await this.#maintenance
     if (this.#active !== null) await this.#maintain(this.#checkpointAndWipe())
@@ -260,11 +255,11 @@ export class Journal {
     if (this.#active === null) return
     const { file, writer } = this.#active
     try {
-      if (this.#liveLogs.size > 0 || this.#options.failure.hasFailed) return
+      if (this.#liveLogs.size > 0 || this.#context.failure.hasFailed) return
       await file.writeHeader({ startSequence: writer.nextSequence, isClosed: true })
       await this.#wipeBelow(writer.nextSequence).catch((error: unknown) => {
         if (!isTransientFailure(error)) throw error
-        this.#options.log.warn('journal-checkpoint-failed', { error })
+        this.#context.log.warn('journal-checkpoint-failed', { error })
       })
     } finally {
       await file.close()
@@ -276,7 +271,7 @@ export class Journal {
   }
 
   #maintainIfDue(): void {
-    const { settings, failure } = this.#options
+    const { failure } = this.#context
     if (this.#maintenance !== null || this.#isBackingOff || this.#isClosing || failure.hasFailed) return
     const claimedSectors = this.#usedSectors + this.#liveLogs.size * FENCE_SECTORS
     if (this.#isCheckpointDue) this.#maintain(this.#checkpointAndWipe()).catch(() => {})
@@ -285,12 +280,12 @@ export class Journal {
     else if (this.writeBuffers.usedBytes >= this.#writeBuffersMaxBytes / 2)
       this.#maintain(this.#forEachLiveLog((log) => log.writeBack())).catch(() => {})
     else if (this.#active!.writer.nextSequence > this.#wipedSequence && this.#checkpointTimer === null)
-      this.#checkpointAfter(settings.checkpointIntervalMs)
+      this.#checkpointAfter(this.#settings.checkpointIntervalMs)
   }
 
   #checkpointAfter(delayMs: number): void {
     this.#checkpointTimer?.cancel()
-    this.#checkpointTimer = this.#options.clock.setTimer(delayMs, () => {
+    this.#checkpointTimer = this.#context.clock.setTimer(delayMs, () => {
       this.#checkpointTimer = null
       this.#isCheckpointDue = true
       this.#isBackingOff = false
@@ -299,7 +294,7 @@ export class Journal {
   }
 
   #maintain(work: Promise<void>): Promise<void> {
-    const { failure, log } = this.#options
+    const { failure, log } = this.#context
     this.#maintenance = work
       .catch((error: unknown) => {
         if (!isTransientFailure(error)) failure.markFailed(error)
@@ -325,7 +320,7 @@ export class Journal {
     // No round below the new start may be in flight once its sectors can be reused.
     await writer.sync()
     await file.writeHeader({ startSequence, isClosed: false }).catch((error: unknown) => {
-      this.#options.failure.markFailed(error)
+      this.#context.failure.markFailed(error)
       throw error
     })
     this.#startSequence = startSequence
@@ -374,7 +369,7 @@ class JournalWriter {
   rounds = 0
   writtenBytes = 0
   syncs = 0
-  readonly #options: JournalOptions
+  readonly #context: DirectoryContext
   readonly #file: JournalFile
   readonly #onRoundWritten: () => void
   /** The first encoder collects the next round, while the second holds the round in flight. */
@@ -394,14 +389,19 @@ class JournalWriter {
   /** Sorted by ascending sequence number. */
   readonly #syncWaiters: { readonly sequence: number; readonly done: Deferred<void> }[] = []
 
-  constructor(options: JournalOptions, file: JournalFile, startSequence: number, onRoundWritten: () => void) {
-    this.#options = options
+  constructor(
+    context: DirectoryContext,
+    file: JournalFile,
+    startSequence: number,
+    onRoundWritten: () => void,
+  ) {
+    this.#context = context
     this.#file = file
     this.#onRoundWritten = onRoundWritten
     this.#nextSequence = startSequence
     this.#writtenSequence = startSequence
     this.#syncedSequence = startSequence
-    options.failure.onFailure(() => this.#rejectAll())
+    context.failure.onFailure(() => this.#rejectAll())
   }
 
   get nextSequence(): number {
@@ -450,7 +450,7 @@ class JournalWriter {
 
   /** Resolves when all entries added so far are durable; rejects with STORAGE_ERROR if the directory fails first. */
   sync(): Promise<void> {
-    const { failure } = this.#options
+    const { failure } = this.#context
     if (failure.hasFailed) return Promise.reject(failure.unknownOutcomeError())
     this.requestSync()
     if (this.#syncedSequence >= this.#requestedSyncSequence) return Promise.resolve()
@@ -468,17 +468,17 @@ class JournalWriter {
 
   /** Waits for pending socket reads, so that their appends join the round. */
   #scheduleWrite(): void {
-    this.#options.clock.afterPendingIo(this.#startWrite)
+    this.#context.clock.afterPendingIo(this.#startWrite)
   }
 
   readonly #startWrite = (): void => {
-    if (!this.#options.failure.hasFailed) this.#writeRound().catch(this.#failDirectory)
+    if (!this.#context.failure.hasFailed) this.#writeRound().catch(this.#failDirectory)
   }
 
-  readonly #failDirectory = (error: unknown): void => this.#options.failure.markFailed(error)
+  readonly #failDirectory = (error: unknown): void => this.#context.failure.markFailed(error)
 
   async #writeRound(): Promise<void> {
-    const { cpu, failure } = this.#options
+    const { cpu, failure } = this.#context
     const round = this.#queuedRound!
     const sequence = this.#nextSequence
     const sectors = round.encoder.finish(sequence, this.#syncedSequence, cpu)
@@ -525,7 +525,7 @@ class JournalWriter {
         log.writtenEndOffset = endOffset
       }
       log.owner.onJournalWritten(endOffset)
-      if (isSynced) log.owner.onJournalSynced(endOffset)
+      if (isSynced) log.owner.flusher.onJournalSynced(endOffset)
     }
     written.resolve()
     if (isSynced) this.#onSynced(endSequence)
@@ -535,7 +535,7 @@ class JournalWriter {
   /** An fsync starts only once it would cover something for which one was requested. */
   get #isSyncDue(): boolean {
     const coveredSequence = Math.min(this.#requestedSyncSequence, this.#writtenSequence)
-    return this.#syncedSequence < coveredSequence && !this.#options.failure.hasFailed
+    return this.#syncedSequence < coveredSequence && !this.#context.failure.hasFailed
   }
 
   #startSyncLoop(): void {
@@ -545,7 +545,7 @@ class JournalWriter {
   }
 
   async #syncLoop(): Promise<void> {
-    const { failure } = this.#options
+    const { failure } = this.#context
     while (this.#isSyncDue) {
       const sequence = this.#writtenSequence
       const logs = this.#unsyncedLogs
@@ -559,7 +559,7 @@ class JournalWriter {
       for (const log of logs) {
         const endOffset = log.syncingEndOffset
         log.syncingEndOffset = NO_OFFSET
-        if (endOffset !== NO_OFFSET) log.owner.onJournalSynced(endOffset)
+        if (endOffset !== NO_OFFSET) log.owner.flusher.onJournalSynced(endOffset)
       }
       this.#onSynced(sequence)
     }
@@ -574,7 +574,7 @@ class JournalWriter {
   }
 
   #rejectAll(): void {
-    const error = this.#options.failure.unknownOutcomeError()
+    const error = this.#context.failure.unknownOutcomeError()
     for (const round of [this.#roundInFlight, this.#queuedRound]) {
       // A producer with acks=0 does not await the promise; its rejection must not count as unhandled.
       round?.written.promise.catch(() => {})

@@ -37,7 +37,7 @@ const HEADER_READS_MAX = 3
  * then reads the whole batch, which also reports and repairs corruption.
  */
 export async function readExtent({ log, context }: KeyIndex, entry: KeyEntry): Promise<Uint8Array | null> {
-  const segment = log.files.segments.floor(entry.offset)
+  const segment = log.context.segments.floor(entry.offset)
   if (entry.extent === NO_EXTENT || segment === undefined) return null
   const block = context.spareBlocks.take()
   try {
@@ -115,7 +115,7 @@ export async function readErasureMarker({ log }: KeyIndex, offset: Offset): Prom
   const [first] = parts
   if (first === undefined) throw new VltavaError('OFFSET_NOT_AVAILABLE')
   const batch = isErasureMarker(first, 0) ? new Uint8Array(first.subarray(0, batchSizeOf(first, 0))) : null
-  log.files.readBuffers.recycle(parts)
+  log.context.readBuffers.recycle(parts)
   if (batch === null) return { offset, key: null, timestampMs: -1 }
   const cursor = new RecordCursor(batch)
   cursor.next()

@@ -121,7 +121,7 @@ export class KeyIndexes {
   /** The index is loaded in the background. It reads the appends that are queued now once they are in the log. */
   open(log: PartitionLog, highWatermark: () => Offset): KeyIndex {
     const { clock, random, log: events } = this.#options.environment
-    const { fileSystem, directory, cpu } = log.files.segments.context
+    const { fileSystem, directory, cpu } = log.context.segments.context
     const index: KeyIndex = new KeyIndex({
       log,
       context: {
@@ -129,7 +129,7 @@ export class KeyIndexes {
         directory,
         cpu,
         random,
-        diskSpace: log.files.diskSpace,
+        diskSpace: log.context.diskSpace,
         budget: this.budget,
         spareBlocks: this.#spareBlocks,
       },
@@ -442,7 +442,7 @@ async function readLog(index: KeyIndex): Promise<void> {
     const parts = await readFrom(index, tail.endOffset)
     if (revision !== index.revision) return
     for (const batches of parts) index.add(batches)
-    log.files.readBuffers.recycle(parts)
+    log.context.readBuffers.recycle(parts)
   }
   if (tail.endOffset >= log.logEndOffset) index.addQueued()
 }
@@ -476,7 +476,7 @@ async function reindex(
     while (tail.startOffset < endOffset) {
       const parts = await readFrom(index, tail.endOffset)
       for (const batches of parts) indexBatches(batches, target)
-      log.files.readBuffers.recycle(parts)
+      log.context.readBuffers.recycle(parts)
       await pace.pause()
       if (isObsolete()) return
       if (hasSpace(target) && tail.endOffset < endOffset) continue

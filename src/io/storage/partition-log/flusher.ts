@@ -80,8 +80,16 @@ export class Flusher {
     this.#advanceFlushedOffset()
   }
 
+  /** Requests an fsync if `flush.messages` or `flush.ms` asks for one. */
+  flushIfDue(): void {
+    const { segments, settings } = this.#context
+    const unflushed = segments.active.endOffset - this.#flushedOffset
+    if (unflushed >= settings.flushMessages) this.#requestFlush()
+    else if (unflushed > 0 && settings.flushMs !== null) this.#requestFlushWithin(settings.flushMs)
+  }
+
   /** Requests the fsyncs that flush everything appended so far. */
-  requestFlush(): void {
+  #requestFlush(): void {
     const { segments, journal } = this.#context
     const hasBypassedRecords = this.hasUnsyncedBypassedRecords
     if (hasBypassedRecords) this.#requestSegmentSync()
@@ -89,10 +97,10 @@ export class Flusher {
     if (segments.active.endOffset > coveredOffset) journal?.requestSync()
   }
 
-  requestFlushWithin(flushMs: number): void {
+  #requestFlushWithin(flushMs: number): void {
     this.#flushTimer ??= this.#context.clock.setTimer(flushMs, () => {
       this.#flushTimer = null
-      this.requestFlush()
+      this.#requestFlush()
     })
   }
 

@@ -3,6 +3,7 @@
 import type { Clock } from '../../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { Log } from '../../../base/log.ts'
+import type { ReceiveBuffers } from '../../../base/receive-buffers.ts'
 import type { Offset, TopicPartition } from '../../../model/ids.ts'
 import type { DiskSpaceLimit, StorageFailure } from '../files/disk-health.ts'
 import type { Journal } from '../journal/journal.ts'
@@ -24,6 +25,8 @@ export interface LogContext extends TopicPartition {
   /** Without one, all appends go straight to the segments. */
   readonly journal: Journal | null
   readonly readBuffers: ReadBuffers
+  /** The buffers in which appended batches may have arrived. */
+  readonly receiveBuffers: ReceiveBuffers
   readonly segments: LocalLog
   /** Keeps the latest batches in memory for readers. */
   readonly tailCache: TailCache

@@ -383,10 +383,8 @@ export class CorruptRangesFile {
   readonly #log: Log
   #lastSavedJson: string | null = null
 
-  constructor(options: FileDependencies & { readonly log: Log; readonly directory: string }) {
-    const { fileSystem, cpu, directory, log } = options
-    const path = joinPath(directory, 'damaged-ranges')
-    this.#file = new AtomicFile({ fileSystem, cpu, path, format: 'damaged-ranges', version: 1 })
+  constructor(dependencies: FileDependencies, directory: string, log: Log) {
+    this.#file = new AtomicFile(dependencies, joinPath(directory, 'damaged-ranges'), 'damaged-ranges', 1)
     this.#log = log
   }
 

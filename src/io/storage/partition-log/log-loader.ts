@@ -17,9 +17,10 @@ import { type DiskSpaceLimit, NO_SPACE_LIMIT } from '../files/disk-health.ts'
 import { joinPath } from '../files/file-system.ts'
 import type { Journal } from '../journal/journal.ts'
 import { CorruptLogError, scanBatches } from '../segment/batch-scan.ts'
-import { LocalLog, type LocalLogContext } from '../segment/local-log.ts'
+import { LocalLog } from '../segment/local-log.ts'
 import type { SegmentView } from '../segment/open-segment.ts'
 import type { ReadBuffers } from '../segment/read-buffers.ts'
+import type { SegmentContext } from '../segment/segment.ts'
 import { findLogFiles, recoverSwaps } from '../segment/segment-files.ts'
 import type { RecoveredSegment } from '../segment/segment-recovery.ts'
 import { offsetAfter, TailCache, type TailCacheBudget } from '../segment/tail-cache.ts'
@@ -48,7 +49,7 @@ import { PartitionLog } from './partition-log.ts'
 
 /** Shared by all logs of a data directory. A failed fsync on its `fileSystem` marks the whole directory as failed. */
 export interface LogEnvironment
-  extends Omit<LocalLogContext, 'directory' | 'indexIntervalBytes' | 'writeBuffers'> {
+  extends Omit<SegmentContext, 'directory' | 'indexIntervalBytes' | 'writeBuffers'> {
   readonly clock: Clock
   readonly tailCacheBudget: TailCacheBudget
   readonly readBuffers: ReadBuffers
@@ -102,13 +103,12 @@ class LogLoader {
   readonly #corruptRangesFile: CorruptRangesFile
 
   constructor(environment: LogEnvironment, options: OpenLogOptions) {
-    const { fileSystem, cpu } = environment
     const { topicId, partition, path } = options
     this.#environment = environment
     this.#options = options
     this.#log = environment.log.child({ topicId, partition })
     this.#epochsFile = this.#atomicFile('leader-epochs', EPOCHS_VERSION)
-    this.#corruptRangesFile = new CorruptRangesFile({ fileSystem, cpu, log: this.#log, directory: path })
+    this.#corruptRangesFile = new CorruptRangesFile(environment, path, this.#log)
   }
 
   async load(): Promise<PartitionLog> {
@@ -208,6 +208,7 @@ class LogLoader {
       diskSpace,
       journal,
       readBuffers,
+      receiveBuffers: tailCacheBudget.receiveBuffers,
       segments,
       tailCache: new TailCache(tailCacheBudget),
       epochs,
@@ -252,8 +253,7 @@ class LogLoader {
   }
 
   #atomicFile(format: string, version: number): AtomicFile {
-    const { fileSystem, cpu } = this.#environment
-    return new AtomicFile({ fileSystem, cpu, path: joinPath(this.#options.path, format), format, version })
+    return new AtomicFile(this.#environment, joinPath(this.#options.path, format), format, version)
   }
 
   /** Lists the log directory, after completing or rolling back an interrupted compaction. */
@@ -395,7 +395,7 @@ const REPLAY_WITHOUT_SNAPSHOT_MAX_BYTES = 2 * SNAPSHOT_INTERVAL_BYTES
  */
 async function replayState(log: PartitionLog): Promise<void> {
   const { localLogStartOffset: logStartOffset, logEndOffset: endOffset, producers } = log
-  const { segments } = log.files
+  const { segments } = log.context
   const { state, transactionsFlag } = producers
   // Start after the snapshot. Without one, replay the whole log if it has ever had transactions (the flag), and otherwise only its end.
   const replayStart =

@@ -105,7 +105,7 @@ export class LogRepair {
     const { firstReadableOffset } = this.#context.segments
     if (firstReadableOffset <= range.offset) return range.offset
     const { bytes } = await source(firstReadableOffset)
-    const first = bytes.length < HEADER_BYTES ? null : parseBatchHeader({ bytes, at: 0, position: 0 })
+    const first = bytes.length < HEADER_BYTES ? null : parseBatchHeader(bytes, 0, 0)
     if (first === null || typeof first === 'string' || first.baseOffset < range.offset)
       throw noReplacementError(firstReadableOffset, typeof first === 'string' ? first : 'there is no batch')
     return first.baseOffset
@@ -249,7 +249,7 @@ export class LogRepair {
     let sizeBytes = 0
     let problem: string | null = 'there is nothing'
     for (let at = 0; offset < range.endOffset && bytes.length - at >= HEADER_BYTES; ) {
-      const batch = parseBatchHeader({ bytes, at, position: at })
+      const batch = parseBatchHeader(bytes, at, at)
       problem = typeof batch === 'string' ? batch : this.#validateBatch(batch, range, offset)
       if (typeof batch === 'string' || problem !== null) break
       const whole = bytes.subarray(at, at + batch.sizeBytes)

@@ -19,7 +19,7 @@ import { baseOffsetOf, isTransactional } from '../../../formats/record/batch-for
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { removeIfPresent, storageError } from '../files/file-system.ts'
-import type { LocalLogContext } from '../segment/local-log.ts'
+import type { SegmentContext } from '../segment/segment.ts'
 import { offsetAfter, type ReadRange } from '../segment/tail-cache.ts'
 import type { LogProducers, TransactionUpkeep } from '../state/log-producers.ts'
 import {
@@ -359,7 +359,7 @@ type Entries = readonly AbortedTransaction[]
  * harmful order.
  */
 class AbortedIndexFiles {
-  readonly #context: LocalLogContext
+  readonly #context: SegmentContext
   readonly #producers: LogProducers
   /** Finds the entries of a file in the log. */
   readonly #scan: (file: AbortedIndexFile) => Promise<Entries>

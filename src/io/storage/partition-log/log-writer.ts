@@ -30,7 +30,6 @@ import { MARKER_BYTES } from '../../../formats/record/special-batches.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { type LeaderEpoch, type Offset, partitionKey } from '../../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../../model/limits.ts'
-import type { ReserveUser } from '../files/disk-health.ts'
 import { fileErrorCodeOf, isOutOfSpace, readRange } from '../files/file-system.ts'
 import { type JournaledLog, JournalProgress } from '../journal/journal.ts'
 import { parseBatchHeader } from '../segment/batch-scan.ts'
@@ -70,11 +69,12 @@ const WRITE_BACK_BYTES = 256 * 1024
 export class LogWriter implements JournaledLog {
   readonly flusher: Flusher
   listener: AppendListener | null = null
+  /** Makes the next append wait until pending socket reads are handled, so that their appends share its write. */
+  coalescesNextAppend = false
   readonly #context: LogContext
   readonly #queue = new AppendQueue()
   readonly #journalProgress: JournalProgress
   #endOffsetWithQueued: Offset
-  #reserveGrant: { readonly user: ReserveUser; readonly untilMs: number } | null = null
   #latestEpochWithQueued: LeaderEpoch
   /** The end of the readable records. The active segment may be ahead by journaled ones whose write is in flight. */
   #endOffset: Offset
@@ -82,7 +82,6 @@ export class LogWriter implements JournaledLog {
   #isDraining = false
   /** Whether the running task lets appends go to the journal. */
   #isTaskConcurrent = false
-  #coalescesNextAppend = false
   /** The journal write of the last append; null once it has completed. */
   #pendingJournalWrite: Promise<void> | null = null
   #pendingJournalEndOffset: Offset = 0
@@ -121,22 +120,9 @@ export class LogWriter implements JournaledLog {
     return this.#latestEpochWithQueued
   }
 
-  /** Throws SERVER_BUSY if the append queue is full, DISK_FULL, or STORAGE_ERROR if the directory has failed. */
-  reserveAppendSpace(batches: Uint8Array): void {
-    this.#context.failure.throwIfFailed()
-    const { queuedBytes } = this.#queue
-    const { appendQueueBytes } = this.#context.settings
-    if (queuedBytes > 0 && queuedBytes + batches.length > appendQueueBytes)
-      throw new VltavaError(
-        'SERVER_BUSY',
-        `${queuedBytes} bytes of this partition wait for the disk and ${batches.length} more exceed the ${appendQueueBytes} ` +
-          'that may; try again.',
-      )
-    // Markers may use the reserved disk space: they are tiny, and read_committed consumers wait for them.
-    if (hasOnlyMarkers(batches)) return
-    if (this.#reserveGrant !== null && this.#reserveGrant.untilMs <= this.#context.clock.monotonicMs())
-      this.#reserveGrant = null
-    this.#context.diskSpace.reserveAppend(batches.length, this.#reserveGrant?.user)
+  /** The size of the appends that wait for the segment file, or are being written to it. */
+  get queuedBytes(): number {
+    return this.#queue.queuedBytes
   }
 
   /**
@@ -150,8 +136,8 @@ export class LogWriter implements JournaledLog {
     // An append goes into one segment, whose index has 31-bit relative offsets.
     assert(endOffset - baseOffset <= RELATIVE_OFFSET_MAX, 'an append spans too many offsets')
     const isAckedOnWrite = mode === 'ack-on-write' || settings.flushMessages > 1
-    const coalesces = this.#coalescesNextAppend
-    this.#coalescesNextAppend = false
+    const coalesces = this.coalescesNextAppend
+    this.coalescesNextAppend = false
     this.#endOffsetWithQueued = endOffset
     if (newEpochs.length > 0) this.#latestEpochWithQueued = newEpochs.at(-1)!.epoch
     this.listener?.onAppend(append)
@@ -185,7 +171,7 @@ export class LogWriter implements JournaledLog {
 
   /** Call only if `#journalAccepts` has just returned true. The batches are then part of the segment; resolves when they are written. */
   #appendToJournal(append: Append): Promise<void> {
-    const { journal, segments, producers, tailCache, clock } = this.#context
+    const { journal, segments, producers, tailCache, receiveBuffers, clock } = this.#context
     const { bytes, endOffset } = append
     const { baseOffset: segmentBaseOffset, sizeBytes: position } = segments.activeSegmentView
     if (position === 0) this.#firstAppendAtMs = agingTimeMs(clock)
@@ -200,23 +186,18 @@ export class LogWriter implements JournaledLog {
     producers.apply(bytes, endOffset)
     tailCache.add(append)
     // The journal has copied the batches, but the listener may use them until they are readable.
-    const { receiveBuffers } = tailCache
     if (receiveBuffers.isPooled(bytes))
       written.then(
         () => receiveBuffers.onWritten(bytes),
         () => {},
       )
-    this.flushIfDue()
+    this.flusher.flushIfDue()
     return written
   }
 
   onJournalWritten(endOffset: Offset): void {
     if (endOffset === this.#pendingJournalEndOffset) this.#pendingJournalWrite = null
     this.#makeReadable(endOffset)
-  }
-
-  onJournalSynced(endOffset: Offset): void {
-    this.flusher.onJournalSynced(endOffset)
   }
 
   #startDraining(): void {
@@ -275,7 +256,7 @@ export class LogWriter implements JournaledLog {
 
   /** Makes the appends that were written to the segment readable, and requests an fsync if one is due. */
   #completeAppends(group: CoalescedAppends): void {
-    const { journal, segments, producers, tailCache, clock } = this.#context
+    const { journal, segments, producers, tailCache, receiveBuffers, clock } = this.#context
     if (segments.activeSegmentView.sizeBytes === 0) this.#firstAppendAtMs = agingTimeMs(clock)
     for (const append of group.appends) {
       segments.makeBatchesReadable(append.bytes, append.endOffset)
@@ -286,10 +267,10 @@ export class LogWriter implements JournaledLog {
     journal?.onBypassed(group.sizeBytes)
     this.#witnessDistance = distanceToLastNonzeroByte(group.appends.at(-1)!.bytes)
     this.flusher.onWritten(group.baseOffset, group.endOffset)
-    this.flushIfDue()
+    this.flusher.flushIfDue()
     this.#makeReadable(group.endOffset)
     group.written.resolve()
-    for (const { bytes } of group.appends) tailCache.receiveBuffers.onWritten(bytes)
+    for (const { bytes } of group.appends) receiveBuffers.onWritten(bytes)
   }
 
   #makeReadable(endOffset: Offset): void {
@@ -297,15 +278,6 @@ export class LogWriter implements JournaledLog {
     this.#endOffset = endOffset
     this.listener?.onReadable(endOffset)
     this.#context.observer.onLogEndAdvanced?.(endOffset)
-  }
-
-  /** Requests an fsync if `flush.messages` or `flush.ms` asks for one. */
-  flushIfDue(): void {
-    const { flusher } = this
-    const { flushMessages, flushMs } = this.#context.settings
-    const unflushed = this.#context.segments.active.endOffset - flusher.flushedOffset
-    if (unflushed >= flushMessages) flusher.requestFlush()
-    else if (unflushed > 0 && flushMs !== null) flusher.requestFlushWithin(flushMs)
   }
 
   #rejectAppends(group: CoalescedAppends, cause: unknown): void {
@@ -425,7 +397,7 @@ export class LogWriter implements JournaledLog {
     const { handle, sizeBytes } = segments.activeSegmentView
     if (this.#firstAppendAtMs !== null || sizeBytes < HEADER_BYTES) return
     const header = await readRange(handle, { position: 0, endPosition: HEADER_BYTES })
-    const batch = parseBatchHeader({ bytes: header, at: 0, position: 0 })
+    const batch = parseBatchHeader(header, 0, 0)
     const timestampMs = typeof batch === 'string' ? -1 : batch.maxTimestampMs
     const ageMs = timestampMs < 0 ? 0 : Math.max(0, clock.wallMs() - timestampMs)
     this.#firstAppendAtMs = agingTimeMs(clock) - ageMs
@@ -443,11 +415,6 @@ export class LogWriter implements JournaledLog {
       this.flusher.resume()
     }
     await segmentTimes.saveIfBehind()
-  }
-
-  /** For this long, the log's appends may use the disk space that is kept in reserve for `user`. */
-  grantDiskReserve(user: ReserveUser, forMs: number): void {
-    this.#reserveGrant = { user, untilMs: this.#context.clock.monotonicMs() + forMs }
   }
 
   /** Resolves when the records below `endOffset` are written; rejects if their write fails. */
@@ -478,11 +445,6 @@ export class LogWriter implements JournaledLog {
         this.#isTaskConcurrent = false
       }
     })
-  }
-
-  /** Makes the next append wait until pending socket reads are handled, so that their appends share its write. */
-  coalesceAppends(): void {
-    this.#coalescesNextAppend = true
   }
 
   /** Sets the log end offset after a truncation. No append may be queued. */
@@ -613,7 +575,7 @@ function canCoalesce(group: CoalescedAppends, append: Append, segmentBytes: numb
 }
 
 /** Whether the bytes consist only of transaction markers. The bytes need not be whole batches. */
-function hasOnlyMarkers(bytes: Uint8Array): boolean {
+export function hasOnlyMarkers(bytes: Uint8Array): boolean {
   if (bytes.length % MARKER_BYTES !== 0) return false
   for (let at = 0; at < bytes.length; at += MARKER_BYTES)
     if (!isControl(bytes, at) || batchSizeOf(bytes, at) !== MARKER_BYTES) return false

@@ -4,6 +4,7 @@
 // The way of an append:
 //
 //   1. `appendAsLeader` checks the producer's sequence and assigns offsets; `appendAsFollower` checks that the batches continue the log.
+//      Both refuse the append if the directory has failed, or the queue or the disk is full.
 //   2. `LogWriter.append` (log-writer.ts) first makes a new leader epoch or segment durable, if the batches need one. Then it sends
 //      a. a small append to `Journal.append` (journal.ts), which writes and fsyncs the appends of all logs together, or
 //      b. a large one to `LocalLog.write` (local-log.ts), which writes it to the active segment.
@@ -22,6 +23,7 @@ import {
   logAppendTimeOf,
   writeBaseOffsetAndEpoch,
 } from '../../../formats/record/batch-format.ts'
+import { VltavaError } from '../../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../../model/limits.ts'
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
@@ -41,7 +43,13 @@ import { LogRepair } from './log-repair.ts'
 import { type HistorySegment, LogStartMover } from './log-start.ts'
 import { LogTransactions } from './log-transactions.ts'
 import { type LocalStart, LogTruncation } from './log-truncation.ts'
-import { type AppendListener, type AppendMode, checkContiguous, LogWriter } from './log-writer.ts'
+import {
+  type AppendListener,
+  type AppendMode,
+  checkContiguous,
+  hasOnlyMarkers,
+  LogWriter,
+} from './log-writer.ts'
 import { SegmentRetentionStats } from './retention-stats.ts'
 import type { TimestampAndOffset, TimestampSearch } from './timestamp-lookup.ts'
 
@@ -88,15 +96,15 @@ export class PartitionLog {
   /** Tracks the corrupt ranges of this log, and whether its last records may be lost. */
   readonly health: LogCorruptionTracker
   readonly repair: LogRepair
-  /** For the key index, which keeps its files beside the segments and reads single records from them. */
-  readonly files: Pick<LogContext, 'segments' | 'diskSpace' | 'readBuffers'>
-  readonly #context: LogContext
+  /** Code outside this directory only reads it. The key index, for one, reads single records from the segments. */
+  readonly context: LogContext
   readonly #segments: LocalLog
   readonly #writer: LogWriter
   readonly #reader: LogReader
   readonly #startMover: LogStartMover
   readonly #truncation: LogTruncation
   readonly #removeFailureListener: () => void
+  #reserveGrant: { readonly user: ReserveUser; readonly untilMs: number } | null = null
   /** The recovery point at the last `writeIndexes`. */
   #indexedRecoveryPoint: Offset = -1
 
@@ -120,8 +128,7 @@ export class PartitionLog {
     this.arrivals = context.arrivals
     this.health = health
     this.repair = new LogRepair(context, writer, health, transactions)
-    this.files = context
-    this.#context = context
+    this.context = context
     this.#segments = context.segments
     this.#writer = writer
     this.#reader = new LogReader(context, writer, health)
@@ -181,11 +188,26 @@ export class PartitionLog {
     }
   }
 
+  /** Throws SERVER_BUSY if the append queue is full, DISK_FULL, or STORAGE_ERROR if the directory has failed. */
   #checkAppend(batches: Uint8Array): void {
     assert(batches.length > 0, 'an append has at least one batch')
     assert(!this.#truncation.isRunning, 'an append during a truncation')
-    if (this.#context.isClosed) throw logClosedError(this)
-    this.#writer.reserveAppendSpace(batches)
+    const { isClosed, failure, settings, diskSpace, clock } = this.context
+    if (isClosed) throw logClosedError(this)
+    failure.throwIfFailed()
+    const { queuedBytes } = this.#writer
+    const { appendQueueBytes } = settings
+    if (queuedBytes > 0 && queuedBytes + batches.length > appendQueueBytes)
+      throw new VltavaError(
+        'SERVER_BUSY',
+        `${queuedBytes} bytes of this partition wait for the disk and ${batches.length} more exceed the ${appendQueueBytes} ` +
+          'that may; try again.',
+      )
+    // Markers may use the reserved disk space: they are tiny, and read_committed consumers wait for them.
+    if (hasOnlyMarkers(batches)) return
+    if (this.#reserveGrant !== null && this.#reserveGrant.untilMs <= clock.monotonicMs())
+      this.#reserveGrant = null
+    diskSpace.reserveAppend(batches.length, this.#reserveGrant?.user)
   }
 
   #duplicateResult({ baseOffset, count, leaderEpoch, logAppendTimeMs }: BatchMetadata): LeaderAppendResult {
@@ -211,7 +233,7 @@ export class PartitionLog {
     this.#segments.checkOffset(range.offset, this.logEndOffset)
     assert(range.endOffset <= this.logEndOffset, 'a read must not reach beyond the log end')
     if (range.offset >= range.endOffset) return []
-    return this.#context.tailCache.read(range) ?? this.#reader.read(range)
+    return this.context.tailCache.read(range) ?? this.#reader.read(range)
   }
 
   /** The first retained offset, on disk or in `remoteRange`; always durable. */
@@ -249,11 +271,11 @@ export class PartitionLog {
   }
 
   get isDiskFull(): boolean {
-    return this.#context.diskSpace.rejectionReason !== null
+    return this.context.diskSpace.rejectionReason !== null
   }
 
   get settings(): LogSettings {
-    return this.#context.settings
+    return this.context.settings
   }
 
   /** The end of the readable records, which may not be flushed yet. */
@@ -289,14 +311,14 @@ export class PartitionLog {
   }
 
   get epochs(): ReadonlyEpochHistory {
-    return this.#context.epochs.view
+    return this.context.epochs.view
   }
 
   /**
    * Lets appends go on while the disk counts as full. They may use the share of the reserved space that this kind of write (`user`) has.
    */
   grantDiskReserve(user: ReserveUser, forMs = Number.POSITIVE_INFINITY): void {
-    this.#writer.grantDiskReserve(user, forMs)
+    this.#reserveGrant = { user, untilMs: this.context.clock.monotonicMs() + forMs }
   }
 
   setAppendListener(listener: AppendListener | null): void {
@@ -310,7 +332,7 @@ export class PartitionLog {
 
   /** Delays the next write until pending socket reads are handled, so that their appends share it. */
   coalesceAppends(): void {
-    this.#writer.coalesceAppends()
+    this.#writer.coalescesNextAppend = true
   }
 
   /**
@@ -319,9 +341,9 @@ export class PartitionLog {
    * @throws VltavaError STORAGE_ERROR if the directory has failed.
    */
   async beginEpoch(leaderEpoch: LeaderEpoch): Promise<void> {
-    this.#context.failure.throwIfFailed()
+    this.context.failure.throwIfFailed()
     await this.#writer.runBetweenWrites(async () => {
-      this.#context.epochs.begin({ epoch: leaderEpoch, startOffset: this.logEndOffset })
+      this.context.epochs.begin({ epoch: leaderEpoch, startOffset: this.logEndOffset })
       this.#writer.onEpochsChanged()
     })
   }
@@ -386,7 +408,7 @@ export class PartitionLog {
   /** Durably adds the missing leader epochs of the objects that end at `endOffset`. */
   prependEpochs(entries: readonly EpochEntry[], endOffset: Offset): Promise<void> {
     return this.#runBetweenWrites(async () => {
-      await this.#context.epochs.prepend(entries, endOffset, this.logEndOffset)
+      await this.context.epochs.prepend(entries, endOffset, this.logEndOffset)
       this.#writer.onEpochsChanged()
     })
   }
@@ -430,19 +452,19 @@ export class PartitionLog {
   updateSettings(settings: LogSettings): void {
     // Cancel the flush timer, which was set for the old flush.ms.
     if (settings.flushMs !== this.settings.flushMs) this.#writer.flusher.stopTimer()
-    this.#context.settings = settings
-    this.#writer.flushIfDue()
+    this.context.settings = settings
+    this.#writer.flusher.flushIfDue()
   }
 
   /** Updates the index files, so that recovery has less to scan. It uses only their entries below the recovery point. */
   async writeIndexes(): Promise<void> {
     const { recoveryPoint } = this
     const hasNewBytes = this.#segments.bytesSinceIndexWrite >= INDEX_WRITE_MIN_BYTES
-    if (recoveryPoint === this.#indexedRecoveryPoint || (this.#context.journal?.isStarted && !hasNewBytes))
+    if (recoveryPoint === this.#indexedRecoveryPoint || (this.context.journal?.isStarted && !hasNewBytes))
       return
     await this.#writer.runBesideJournaledAppends(async () => {
       // A checkpoint may call this while the log is closing, when no segment is open for writing.
-      if (!this.#context.isClosed) await this.#segments.writeIndexes()
+      if (!this.context.isClosed) await this.#segments.writeIndexes()
     })
     this.#indexedRecoveryPoint = recoveryPoint
   }
@@ -453,8 +475,8 @@ export class PartitionLog {
    * @throws VltavaError STORAGE_ERROR if not everything could be flushed; the files are still closed.
    */
   async close(options: { readonly flush: boolean } = { flush: true }): Promise<void> {
-    if (this.#context.isClosed) return
-    this.#context.isClosed = true
+    if (this.context.isClosed) return
+    this.context.isClosed = true
     this.#reader.close()
     await this.#writer.runBetweenWrites(async () => {
       this.#writer.flusher.stopTimer()
@@ -464,7 +486,7 @@ export class PartitionLog {
           await this.#segments.writeIndexes()
           // A full disk must not fail the stop. The leader sends or makes these marks again.
           await this.arrivals.save().catch(() => {})
-          await this.#context.segmentTimes.saveIfBehind()
+          await this.context.segmentTimes.saveIfBehind()
         }
       } finally {
         await this.#segments.discardWriteBuffer()
@@ -486,7 +508,7 @@ export class PartitionLog {
       await this.#writer.syncSegment()
     } catch (error) {
       // Acknowledged records may now be only in the journal. Failing the directory keeps them there until the next start.
-      this.#context.failure.markFailed(error)
+      this.context.failure.markFailed(error)
       throw storageError(error)
     }
   }
@@ -502,7 +524,7 @@ export class PartitionLog {
         this.transactions.onLogStartAdvanced(startOffset)
         this.health.onLogStartAdvanced(startOffset)
         this.transactions.maintainInBackground()
-        this.#context.observer.onLogStartAdvanced?.(this.logStartOffset)
+        this.context.observer.onLogStartAdvanced?.(this.logStartOffset)
       }
     }
   }
@@ -510,8 +532,8 @@ export class PartitionLog {
   /** Changes the segments while no write is in flight. Does nothing once the log is closed. */
   async #runBetweenWrites(change: () => Promise<void>): Promise<void> {
     await this.#writer.runBetweenWrites(async () => {
-      if (this.#context.isClosed) return
-      this.#context.failure.throwIfFailed()
+      if (this.context.isClosed) return
+      this.context.failure.throwIfFailed()
       try {
         await change()
       } catch (error) {

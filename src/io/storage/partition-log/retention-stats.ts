@@ -150,7 +150,7 @@ async function positionOf(segment: SegmentView, target: Offset): Promise<number>
   let { offset, position } = segment.offsetIndex.floor(target)
   while (offset < target) {
     if ((await readFully(segment.handle, bytes, position)) < HEADER_BYTES) return segment.sizeBytes
-    const batch = parseBatchHeader({ bytes, at: 0, position })
+    const batch = parseBatchHeader(bytes, 0, position)
     if (typeof batch === 'string' || batch.baseOffset !== offset) return segment.sizeBytes
     offset = batch.nextOffset
     position += batch.sizeBytes

@@ -90,7 +90,7 @@ export async function scanBatches(options: ScanOptions): Promise<ScanResult> {
 
   while (end.position < endPosition) {
     if (!(await fill(HEADER_BYTES))) return { end, corruption: 'the file ends within a batch header' }
-    const batch = parseBatchHeader({ bytes, at: end.position - bytesPosition, position: end.position })
+    const batch = parseBatchHeader(bytes, end.position - bytesPosition, end.position)
     if (typeof batch === 'string') return { end, corruption: batch }
     const problem = checksContinuity ? describeOffsetOrEpochMismatch(batch, end) : null
     if (problem !== null) return { end, corruption: problem }
@@ -111,10 +111,7 @@ export async function scanBatches(options: ScanOptions): Promise<ScanResult> {
 }
 
 /** Parses a batch header from untrusted bytes, or returns the reason why it is invalid. */
-export function parseBatchHeader(
-  source: Pick<ScannedBatch, 'bytes' | 'at' | 'position'>,
-): ScannedBatch | string {
-  const { bytes, at, position } = source
+export function parseBatchHeader(bytes: Uint8Array, at: number, position: number): ScannedBatch | string {
   const magic = magicOf(bytes, at)
   if (magic !== MAGIC) return `its magic is ${magic} instead of ${MAGIC}`
   const sizeBytes = batchSizeOf(bytes, at)
@@ -158,10 +155,7 @@ export interface ValidationContext {
 }
 
 /** Returns why the batch's checksum or leader epoch is wrong; null if both are right. */
-export function validateStoredBatch(
-  batch: Pick<ScannedBatch, 'bytes' | 'at' | 'sizeBytes' | 'baseOffset' | 'nextOffset' | 'leaderEpoch'>,
-  { cpu, epochs }: ValidationContext,
-): string | null {
+export function validateStoredBatch(batch: ScannedBatch, { cpu, epochs }: ValidationContext): string | null {
   if (!hasValidCrc(batch, cpu)) return 'its checksum is wrong'
   return epochs === null ? null : validateLeaderEpoch(batch, epochs)
 }
@@ -174,10 +168,7 @@ export function hasValidCrc(
 }
 
 /** The checksum does not cover the leader epoch, so compare it with the epochs file, which is written before the records. */
-function validateLeaderEpoch(
-  batch: Pick<ScannedBatch, 'baseOffset' | 'nextOffset' | 'leaderEpoch'>,
-  epochs: ReadonlyEpochHistory,
-): string | null {
+function validateLeaderEpoch(batch: ScannedBatch, epochs: ReadonlyEpochHistory): string | null {
   const { baseOffset, nextOffset, leaderEpoch } = batch
   const first = epochs.entries[0]
   // If no leader epoch is stored, all records are below the log start offset and only await deletion.

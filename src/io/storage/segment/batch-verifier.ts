@@ -190,7 +190,7 @@ async function readHeaderAt(
 ): Promise<ScannedBatch | null> {
   if (position + HEADER_BYTES > sizeBytes) return null
   const bytes = await readHeader(handle, position)
-  const batch = bytes === null ? null : parseBatchHeader({ bytes, at: 0, position })
+  const batch = bytes === null ? null : parseBatchHeader(bytes, 0, position)
   return batch === null || typeof batch === 'string' || !fitsSegmentIndex(batch, segmentBaseOffset)
     ? null
     : batch
@@ -240,7 +240,7 @@ export async function* findHeaders(
     const filled = await readFully(handle, chunk, chunkPosition)
     for (let at = 0; at + HEADER_BYTES <= filled; at++) {
       if (chunk[at + MAGIC_POSITION] !== MAGIC) continue
-      const batch = parseBatchHeader({ bytes: chunk, at, position: chunkPosition + at })
+      const batch = parseBatchHeader(chunk, at, chunkPosition + at)
       if (typeof batch === 'string' || batch.baseOffset < corruption.offset) continue
       if (batch.position + batch.sizeBytes <= sizeBytes && accepts(batch)) yield batch
     }

@@ -8,20 +8,12 @@ import { wholeLogStart } from '../../../core/log/remote-part.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import type { RemoteRange } from '../../../model/object-storage/remote-log.ts'
-import type { DelayedRemovals } from '../files/delayed-removals.ts'
-import type { StorageFailure } from '../files/disk-health.ts'
 import { isTransientError, removeIfPresent, writeFully } from '../files/file-system.ts'
 import type { OpenSegment, SegmentView, WriteBuffer } from './open-segment.ts'
 import { type LogSegment, Segment, type SegmentContext } from './segment.ts'
 import { commitSwap, finishSwap, removeIndexFiles, renameToDeleted } from './segment-files.ts'
 import type { OffsetPosition } from './segment-indexes.ts'
 import { type RecoveredSegment, type RecoveryOptions, recoverSegment } from './segment-recovery.ts'
-
-export interface LocalLogContext extends SegmentContext {
-  /** Records that the storage has failed, when an error leaves memory and files inconsistent. */
-  readonly failure: StorageFailure
-  readonly removals: DelayedRemovals
-}
 
 /**
  * The write buffer has the journaled bytes of the active segment that are not in its file yet. This callback gets their end offset once
@@ -36,7 +28,7 @@ interface DeletedSegment {
 }
 
 export class LocalLog {
-  readonly context: LocalLogContext
+  readonly context: SegmentContext
   /** The start of the local log, which may lie inside the first segment; always durable. */
   startOffset: Offset = 0
   /** The part of a tiered log that is in the object store. It precedes the segments, and often overlaps them. */
@@ -48,7 +40,7 @@ export class LocalLog {
   #writeInFlight: Promise<void> | null = null
 
   /** Opens no file: call `open`, then `recover`. */
-  constructor(context: LocalLogContext, baseOffsets: readonly Offset[]) {
+  constructor(context: SegmentContext, baseOffsets: readonly Offset[]) {
     assert(baseOffsets.length > 0, 'a log has at least one segment')
     this.context = context
     this.#segments = baseOffsets.map(
@@ -132,8 +124,9 @@ export class LocalLog {
     return this.#active.isActive ? this.#active.writableSegment.bytesSinceIndexWrite : 0
   }
 
+  /** Whether the active segment must be rolled because its indexes use too much memory. */
   get isIndexFull(): boolean {
-    return this.#active.isIndexFull
+    return this.context.cache.indexBudget.mustRoll(this.#active.writableSegment)
   }
 
   get #active(): Segment {

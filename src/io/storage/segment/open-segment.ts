@@ -51,8 +51,8 @@ export interface SegmentView {
   readonly sizeBytes: number
   /** -1 if the segment has no records; UNKNOWN_MAX_TIMESTAMP if a batch was corrupt when it was indexed. */
   readonly maxTimestampMs: number
-  readonly offsetIndex: Pick<OffsetIndex, 'floor' | 'last'>
-  readonly timeIndex: Pick<TimeIndex, 'lastBefore'>
+  readonly offsetIndex: OffsetIndex
+  readonly timeIndex: TimeIndex
   /** Discards an offset index that contradicts the batches. Reads then scan from the start of the segment. */
   dropOffsetIndex(): Promise<void>
 }

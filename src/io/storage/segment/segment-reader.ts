@@ -120,10 +120,10 @@ class SegmentRead {
 
   /** Verifies the next batch, which must be entirely in the buffer. */
   #validateBatch(batch: ScannedBatch): string | null {
-    const { sizeBytes, baseOffset, nextOffset, leaderEpoch } = batch
+    const { sizeBytes, baseOffset, nextOffset, leaderEpoch, position, maxTimestampMs } = batch
     const at = this.#position - this.#bufferPosition
     return validateStoredBatch(
-      { bytes: this.#buffer, at, sizeBytes, baseOffset, nextOffset, leaderEpoch },
+      { bytes: this.#buffer, at, sizeBytes, position, baseOffset, nextOffset, leaderEpoch, maxTimestampMs },
       this.#options.validation,
     )
   }
@@ -144,7 +144,7 @@ class SegmentRead {
   #parseHeader(): ScannedBatch | string {
     const at = this.#position - this.#bufferPosition
     if (this.#unreadBytes() < HEADER_BYTES) return 'the file ends'
-    const batch = parseBatchHeader({ bytes: this.#buffer, at, position: this.#position })
+    const batch = parseBatchHeader(this.#buffer, at, this.#position)
     if (typeof batch === 'string' || batch.baseOffset === this.#offset) return batch
     return `its base offset is ${batch.baseOffset} instead of ${this.#offset}`
   }

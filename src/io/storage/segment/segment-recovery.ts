@@ -264,7 +264,7 @@ async function corruptBatchEnd({
   if (sizeBytes - corruption.position < HEADER_BYTES) return null
   const { position } = corruption
   const header = await readRange(handle, { position, endPosition: position + HEADER_BYTES })
-  const batch = parseBatchHeader({ bytes: header, at: 0, position: corruption.position })
+  const batch = parseBatchHeader(header, 0, corruption.position)
   if (typeof batch === 'string' || batch.baseOffset !== corruption.offset) return null
   return Math.min(corruption.position + batch.sizeBytes, sizeBytes)
 }

@@ -7,6 +7,8 @@ import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { Log } from '../../../base/log.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../../model/limits.ts'
+import type { DelayedRemovals } from '../files/delayed-removals.ts'
+import type { StorageFailure } from '../files/disk-health.ts'
 import { type FileOwner, SegmentRemovedError } from '../files/file-pool.ts'
 import { removeIfPresent } from '../files/file-system.ts'
 import { scanBatches } from './batch-scan.ts'
@@ -14,10 +16,14 @@ import { OpenSegment, type OpenSegmentContext, type SegmentView } from './open-s
 import { removeIndexFiles, type SegmentFilePaths, segmentFiles } from './segment-files.ts'
 import { type OffsetPosition, UNKNOWN_MAX_TIMESTAMP } from './segment-indexes.ts'
 
+/** What a LocalLog and its segments share. */
 export interface SegmentContext extends OpenSegmentContext {
   readonly cache: SegmentCache
   readonly cpu: ChecksumsAndCodecs
   readonly log: Log
+  /** Records that the storage has failed, when an error leaves memory and files inconsistent. */
+  readonly failure: StorageFailure
+  readonly removals: DelayedRemovals
 }
 
 /** What readers may use of a segment. Only LocalLog changes segments. */
@@ -146,11 +152,6 @@ export class Segment implements LogSegment, FileOwner {
     if (!this.#isActive || this.#openSegment === null)
       throw new AssertionError(`the segment at ${this.baseOffset} is not open for writing`)
     return this.#openSegment
-  }
-
-  /** Whether the active segment must be rolled because its indexes use too much memory. */
-  get isIndexFull(): boolean {
-    return this.#context.cache.indexBudget.mustRoll(this.writableSegment)
   }
 
   /** Ends writing. From now on the cache may close the file while no read uses it. */

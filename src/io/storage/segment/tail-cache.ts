@@ -126,10 +126,6 @@ export class TailCache {
     this.#budget = budget
   }
 
-  get receiveBuffers(): ReceiveBuffers {
-    return this.#budget.receiveBuffers
-  }
-
   /** Caches a written append. Its bytes must not change afterwards. */
   add({ bytes, baseOffset, endOffset }: Pick<TailCacheEntry, 'bytes' | 'baseOffset' | 'endOffset'>): void {
     // Clear the cache if this append does not follow its last entry, as happens when a truncation has dropped a whole entry.
@@ -141,7 +137,7 @@ export class TailCache {
       return
     }
     const isSmall = bytes.length <= SMALL_APPEND_MAX_BYTES
-    const kept = isSmall ? copyToNewChunk(bytes, previous) : borrowOrCopy(bytes, this.receiveBuffers)
+    const kept = isSmall ? copyToNewChunk(bytes, previous) : borrowOrCopy(bytes, this.#budget.receiveBuffers)
     const freeChunkBytes = isSmall ? kept.buffer.byteLength - kept.length : 0
     const entry: TailCacheEntry = {
       ownerCache: this,
@@ -177,7 +173,7 @@ export class TailCache {
               maxBytes: leftBytes,
               atLeastOneBatch: mayExceed,
             })
-      if (view.length > 0) views.push(this.receiveBuffers.lend(view))
+      if (view.length > 0) views.push(this.#budget.receiveBuffers.lend(view))
       leftBytes -= view.length
       if (!reachesEntryEnd(entry, view)) break
     }

@@ -154,7 +154,8 @@ function decodeEvictedIdRange(
   return { firstProducerId, lastProducerId, maxTimestampMs, seenAtMs: nowMs - idleMs }
 }
 
-export const ABORTED_INDEX_FORMAT = { format: 'aborted-transactions', version: 1 } as const
+export const ABORTED_INDEX_FORMAT = 'aborted-transactions'
+export const ABORTED_INDEX_VERSION = 1
 
 type LogLocation = FileDependencies & { readonly directory: string }
 
@@ -220,12 +221,9 @@ export function checksumOfAborts(entries: readonly AbortedTransaction[], cpu: Ch
   return cpu.crc32c(cpu.encodeUtf8(JSON.stringify(encodeAborts(entries))))
 }
 
-export function abortedIndexFile(
-  { fileSystem, cpu, directory }: LogLocation,
-  baseOffset: Offset,
-): AtomicFile {
-  const path = joinPath(directory, `${formatBaseOffset(baseOffset)}.txnindex`)
-  return new AtomicFile({ fileSystem, cpu, path, ...ABORTED_INDEX_FORMAT })
+export function abortedIndexFile(location: LogLocation, baseOffset: Offset): AtomicFile {
+  const path = joinPath(location.directory, `${formatBaseOffset(baseOffset)}.txnindex`)
+  return new AtomicFile(location, path, ABORTED_INDEX_FORMAT, ABORTED_INDEX_VERSION)
 }
 
 /** Returns null if the file is missing, unreadable, or not the one that the index lists. Throws transient errors. */

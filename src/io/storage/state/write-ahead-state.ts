@@ -14,7 +14,7 @@ import type { LeaderEpoch, Offset } from '../../../model/ids.ts'
 import { ARRIVAL_MARKS_MAX } from '../../../model/limits.ts'
 import { type AtomicFile, isNonNegativeInteger } from '../files/atomic-file.ts'
 import { joinPath } from '../files/file-system.ts'
-import type { LocalLogContext } from '../segment/local-log.ts'
+import type { SegmentContext } from '../segment/segment.ts'
 
 /**
  * The leader epochs of one log and their file (Kafka: LeaderEpochFileCache). An epoch is durable before its first record is written, so two
@@ -230,10 +230,10 @@ export const TRANSACTIONS_FLAG_FILE = 'has-transactions'
  * which would hold back the last stable offset.
  */
 export class TransactionsFlag {
-  readonly #context: LocalLogContext
+  readonly #context: SegmentContext
   #isSet: boolean
 
-  constructor(context: LocalLogContext, isSet: boolean) {
+  constructor(context: SegmentContext, isSet: boolean) {
     this.#context = context
     this.#isSet = isSet
   }

@@ -155,9 +155,7 @@ describe('group commit', () => {
     const { environment } = await openTestLog(gated.disk, { flushesMax: 2, path: '/data/0' })
     gated.hold({ kind: 'sync' })
     const paths = Array.from({ length: 6 }, (_, i) => `/data/file-${i}`)
-    const writes = paths.map((path) =>
-      new AtomicFile({ ...environment, path, format: 'test', version: 1 }).write(path),
-    )
+    const writes = paths.map((path) => new AtomicFile(environment, path, 'test', 1).write(path))
     await nextTurn()
     expect(gated.heldCount({ kind: 'sync' })).toBe(2)
     for (let i = 0; i < 6; i++) await gated.release({ kind: 'sync' })

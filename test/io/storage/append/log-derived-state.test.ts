@@ -21,7 +21,7 @@ describe("the snapshots of a log's producers", () => {
       const fileSystem = memoryDisk({
         onOperation: ({ path }) => (failing === 'writing' ? posixError('ENOSPC', path) : undefined),
       })
-      const file = new AtomicFile({ fileSystem, cpu, path: '/snapshot', format: 'snapshot', version: 1 })
+      const file = new AtomicFile({ fileSystem, cpu }, '/snapshot', 'snapshot', 1)
       const log: Log = { ...silentLog, warn: (event) => warnings.push(event) }
       const manager = new LogProducers({
         segments: { context: { log } } as LocalLog,

@@ -17,7 +17,7 @@ it('a marker is newer than the records after it -> a lookup passes over it, and 
   const find = async (timestampMs: number) =>
     (await log.offsetForTimestamp({ timestampMs, endOffset: 3 }))?.offset
   expect(await find(2_000)).toBe(2)
-  const use = vi.spyOn(log.files.segments.first, 'use')
+  const use = vi.spyOn(log.context.segments.first, 'use')
   expect([await find(2_000), await find(1_001), await find(4_000)]).toEqual([2, 2, undefined])
   expect(use).not.toHaveBeenCalled()
   expect(await find(1_000)).toBe(1)
@@ -86,7 +86,7 @@ describe('a log of many segments', () => {
     const { find, log } = await longLog(ascending(100))
     await find(1_090)
     const looks = log()
-      .files.segments.all.slice(0, -1)
+      .context.segments.all.slice(0, -1)
       .map((segment) => vi.spyOn(segment, 'timestampBoundMs', 'get'))
     await find(1_080)
     expect(looks.flatMap(({ mock }) => mock.calls)).toHaveLength(1)

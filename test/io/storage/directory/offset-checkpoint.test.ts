@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from 'vitest'
 import { silentLog } from '../../../../src/base/log.ts'
 import { CHANGED_KEYS_MAX, DirectoryFiles } from '../../../../src/io/storage/directory/directory-files.ts'
+import type { DirectoryContext } from '../../../../src/io/storage/files/directory-context.ts'
 import { StorageFailure } from '../../../../src/io/storage/files/disk-health.ts'
 import type { FileSystem } from '../../../../src/io/storage/files/file-system.ts'
 import { sweepCrashes } from '../crash-sweep.ts'
@@ -11,15 +12,8 @@ import { memoryDisk } from '../memory-disk.ts'
 const KEYS = Array.from({ length: 2 * CHANGED_KEYS_MAX }, (_, i) => `old/${i}`)
 
 async function openFiles(fileSystem: FileSystem): Promise<DirectoryFiles> {
-  const failure = new StorageFailure()
-  const files = new DirectoryFiles({
-    fileSystem,
-    cpu,
-    path: '/data',
-    log: silentLog,
-    failure,
-    logs: new Map(),
-  })
+  const context = { fileSystem, cpu, path: '/data', log: silentLog, failure: new StorageFailure() }
+  const files = new DirectoryFiles(context as DirectoryContext, new Map())
   await files.load()
   return files
 }

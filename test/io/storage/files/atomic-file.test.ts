@@ -8,7 +8,7 @@ const PATH = '/data/file'
 async function files(version = 1, format = 'test') {
   const disk = memoryDisk()
   await disk.makeDirectory('/data')
-  return { disk, file: new AtomicFile({ fileSystem: disk, cpu, path: PATH, format, version }) }
+  return { disk, file: new AtomicFile({ fileSystem: disk, cpu }, PATH, format, version) }
 }
 
 describe('atomic file', () => {
@@ -51,9 +51,9 @@ describe('atomic file', () => {
   it('another format under the name -> damaged; a later version -> newer', async () => {
     const { disk, file } = await files()
     await file.write(1)
-    const other = new AtomicFile({ fileSystem: disk, cpu, path: PATH, format: 'other', version: 1 })
+    const other = new AtomicFile({ fileSystem: disk, cpu }, PATH, 'other', 1)
     expect(await other.read()).toEqual({ status: 'damaged', reason: 'it is no other' })
-    const later = new AtomicFile({ fileSystem: disk, cpu, path: PATH, format: 'test', version: 3 })
+    const later = new AtomicFile({ fileSystem: disk, cpu }, PATH, 'test', 3)
     await later.write('unknown')
     expect(await file.read()).toEqual({ status: 'newer', version: 3 })
     expect(await later.read()).toEqual({ status: 'ok', data: 'unknown' })

@@ -17,7 +17,7 @@ it('walkBatches: large batches, an offset gap, a bad checksum and garbage -> eve
   disk.plant('/segment', bytes)
   const handle = await disk.open('/segment', 'read')
   const found: unknown[] = []
-  for await (const item of walkBatches({ handle, cpu, position: 0, endPosition: bytes.length })) {
+  for await (const item of walkBatches(handle, cpu, { position: 0, endPosition: bytes.length })) {
     found.push(item.kind === 'batch' ? [item.baseOffset, item.isCrcRight] : item.endPosition - item.position)
   }
   expect(found).toEqual([[0, true], [1, true], [9, true], [10, false], 100, [12, true], 100])
@@ -34,7 +34,7 @@ async function walk(bytes: Uint8Array, unreadableAt = bytes.length) {
     return part.length
   }
   try {
-    for await (const item of walkBatches({ handle: { read }, cpu, position: 0, endPosition: bytes.length })) {
+    for await (const item of walkBatches({ read }, cpu, { position: 0, endPosition: bytes.length })) {
       if (item.kind === 'garbage' || !item.isCrcRight) result.problems++
     }
   } catch (error) {

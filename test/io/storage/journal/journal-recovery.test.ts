@@ -86,7 +86,7 @@ describe('replay', () => {
     const { open, directory } = await openJournaled(disk)
     const log = await open(P0)
     await appendEach(log, numbered('old', 60))
-    await directory.checkpointJournal()
+    await directory.journal.checkpoint()
     await log.truncateTo(1)
     expect(await recover(disk.afterPowerLoss())).toEqual({ texts: ['old0'], health: 'intact' })
   })
@@ -131,7 +131,7 @@ describe('replay', () => {
     const { open, directory } = await openJournaled(disk)
     const logs = [await open(P0), await open(P1)]
     for (const log of logs) await appendEach(log, ['a'])
-    await directory.checkpointJournal()
+    await directory.journal.checkpoint()
     for (const log of logs) await appendEach(log, ['b'])
     const after = disk.afterPowerLoss()
     after.plant(firstSegmentOf(P0), new Uint8Array(0))
@@ -172,7 +172,7 @@ describe('fences', () => {
     await log.truncateTo(0)
     await log.appendAsLeader(batchOf({ text: 'c', paddingBytes: LARGE }), 2).written
     await appendEach(other, ['w', 'y', 'z'])
-    await directory.checkpointJournal()
+    await directory.journal.checkpoint()
     await nextTurn()
     expect(log.flushedOffset).toBe(0)
   })
@@ -240,7 +240,7 @@ describe('corruption', () => {
         await destroy(after)
         const again = await openJournaled(after)
         expect(healthOf(await again.open(P0))).toBe(isClean ? 'intact' : 'unelectable')
-        expect(again.directory.journalStats.isActive).toBe(true)
+        expect(again.directory.journal.stats.isActive).toBe(true)
       }
     },
   )

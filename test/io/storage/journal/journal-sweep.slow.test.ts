@@ -65,7 +65,7 @@ class Life {
     if (kind === 0) await this.#truncate(i, between(this.#random, [0, this.#logs[i]!.logEndOffset]))
     else if (kind === 1) await this.#recreate(i)
     else if (kind === 2) await this.#opened.directory.checkpoint(new Map())
-    else if (kind === 3) await Promise.all([this.#opened.directory.checkpointJournal(), this.#appendRound()])
+    else if (kind === 3) await Promise.all([this.#opened.directory.journal.checkpoint(), this.#appendRound()])
     else await this.#appendRound()
   }
 

@@ -43,7 +43,7 @@ describe('the records of a deleted partition leave the journal', () => {
     const texts = numbered('a', 60)
     await appendEach(log, texts)
     gated.hold({ kind: 'read', path: '/journal' })
-    const checkpoint = directory.checkpointJournal()
+    const checkpoint = directory.journal.checkpoint()
     await nextTurn()
     await appendEach(log, ['during the read'])
     gated.hold({ kind: 'write', path: '/journal' })

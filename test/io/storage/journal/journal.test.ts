@@ -46,7 +46,7 @@ describe('appends through the journal', () => {
     const { open, directory } = await openJournaled(disk)
     const log = await open(P0)
     await appendEach(log, ['a', 'b'])
-    await directory.checkpointJournal()
+    await directory.journal.checkpoint()
     await log.appendAsLeader(batchOf({ text: 'c', timestampMs: 5_000 }), 1).written
     expect(disk.peek(firstSegmentOf(P0))).toHaveLength(2 * batchOf({ text: 'a' }).length)
     expect(await textsOf(log)).toEqual(['a', 'b', 'c'])
@@ -60,9 +60,9 @@ describe('appends through the journal', () => {
     const { open, directory } = await openJournaled(disk)
     const log = await open(P0)
     await appendEach(log, ['a'])
-    const { writtenBytes } = directory.journalStats
+    const { writtenBytes } = directory.journal.stats
     await appendEach(log, ['b'], LARGE)
-    expect(directory.journalStats.writtenBytes).toBe(writtenBytes)
+    expect(directory.journal.stats.writtenBytes).toBe(writtenBytes)
     expect(directory.memory.journal.usedBytes).toBeLessThanOrEqual(1_024)
     expect(log.recoveryPoint).toBe(2)
     const sizes = [batchOf({ text: 'a' }), batchOf({ text: 'b', paddingBytes: LARGE })].map(
@@ -203,7 +203,7 @@ describe('checkpoints and limits', () => {
     clock.advance(60_000)
     await nextTurn()
     expect(log.recoveryPoint).toBe(2)
-    expect(directory.journalStats).toMatchObject({ usedBytes: 0, checkpoints: 1 })
+    expect(directory.journal.stats).toMatchObject({ usedBytes: 0, checkpoints: 1 })
   })
 
   it('a checkpoint meets the write of a large batch that takes the buffered bytes along -> it still fsyncs them', async () => {
@@ -215,7 +215,7 @@ describe('checkpoints and limits', () => {
     gated.hold({ kind: 'write', path: '.log' })
     const large = append(log, 'large', LARGE)
     await gated.held({ kind: 'write', path: '.log' })
-    const checkpointed = directory.checkpointJournal()
+    const checkpointed = directory.journal.checkpoint()
     await nextTurn()
     gated.open()
     await Promise.all([large, checkpointed])
@@ -231,7 +231,7 @@ describe('checkpoints and limits', () => {
       await appendEach(log, [text], 400)
       expect(directory.memory.journal.usedBytes).toBeLessThanOrEqual(directory.memory.journal.limitBytes)
     }
-    expect(directory.journalStats).toMatchObject({ rounds: 300, overflowAppends: 0 })
+    expect(directory.journal.stats).toMatchObject({ rounds: 300, overflowAppends: 0 })
     expect(disk.peek(JOURNAL_PATH)).toHaveLength(32 * 1024)
   })
 
@@ -242,12 +242,12 @@ describe('checkpoints and limits', () => {
     await appendEach(other, ['w0', 'w1'])
     gated.hold({ kind: 'sync', path: firstSegmentOf(P0) })
     await appendEach(stuck, numbered('r', 60))
-    const { overflowAppends, usedBytes, sizeBytes } = directory.journalStats
+    const { overflowAppends, usedBytes, sizeBytes } = directory.journal.stats
     expect(overflowAppends).toBeGreaterThan(0)
     expect(stuck.flushedOffset).toBe(60 - overflowAppends)
     await other.truncateTo(1)
-    expect(directory.journalStats.usedBytes).toBe(usedBytes + 1_024)
-    expect(directory.journalStats.usedBytes).toBeLessThanOrEqual(sizeBytes)
+    expect(directory.journal.stats.usedBytes).toBe(usedBytes + 1_024)
+    expect(directory.journal.stats.usedBytes).toBeLessThanOrEqual(sizeBytes)
     gated.open()
     await nextTurn()
     expect(stuck.flushedOffset).toBe(60)
@@ -269,8 +269,8 @@ describe('a full disk', () => {
     const log = await open(P0)
     await appendEach(log, numbered('r', 10), 400)
     await fillDisk(disk)
-    await directory.checkpointJournal()
-    expect([log.recoveryPoint, disk.peek(RESERVE_PATH), directory.journalStats.isActive]).toEqual([
+    await directory.journal.checkpoint()
+    expect([log.recoveryPoint, disk.peek(RESERVE_PATH), directory.journal.stats.isActive]).toEqual([
       10,
       null,
       false,
@@ -283,7 +283,7 @@ describe('a full disk', () => {
     }
     await directory.checkpoint(new Map())
     await nextTurn()
-    expect([directory.journalStats.isActive, failures]).toEqual([true, []])
+    expect([directory.journal.stats.isActive, failures]).toEqual([true, []])
   })
 
   it('a crash, then a start -> replay uses the reserve', async () => {
@@ -304,12 +304,12 @@ describe('a full disk', () => {
     for (const log of [kept, deleted]) await appendEach(log, numbered('r', 3), 400)
     await fillDisk(disk)
     disk.capacityBytes! -= 40_000
-    await expect(directory.checkpointJournal()).rejects.toMatchObject({ code: 'ENOSPC' })
+    await expect(directory.journal.checkpoint()).rejects.toMatchObject({ code: 'ENOSPC' })
     expect(await textsOf(kept)).toEqual(numbered('r', 3))
     await directory.deletePartition(P1)
     clock.advance(1_000)
     await nextTurn()
-    expect([kept.recoveryPoint, directory.journalStats.usedBytes, failures]).toEqual([3, 0, []])
+    expect([kept.recoveryPoint, directory.journal.stats.usedBytes, failures]).toEqual([3, 0, []])
   })
 
   it('too little space for a journal -> one warning, and appends go to their segments', async () => {

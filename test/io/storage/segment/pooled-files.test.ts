@@ -3,10 +3,7 @@ import { silentLog } from '../../../../src/base/log.ts'
 import { StorageFailure } from '../../../../src/io/storage/files/disk-health.ts'
 import { FilePool, SegmentRemovedError } from '../../../../src/io/storage/files/file-pool.ts'
 import { posixError } from '../../../../src/io/storage/files/file-system.ts'
-import {
-  FlushLimiter,
-  guardFileSystemFsyncs,
-} from '../../../../src/io/storage/files/fsync-guarded-file-system.ts'
+import { guardFileSystemFsyncs } from '../../../../src/io/storage/files/fsync-guarded-file-system.ts'
 import type { MemoryFileSystem } from '../../../../src/io/storage/files/memory-file-system.ts'
 import { memoryDisk } from '../memory-disk.ts'
 
@@ -24,8 +21,8 @@ beforeEach(() => {
   })
   disk.descriptorsMax = OPEN_FILES_MAX
   failure = new StorageFailure()
-  const fileSystem = guardFileSystemFsyncs(disk, { failure, limiter: new FlushLimiter(2) })
-  files = new FilePool({ fileSystem, openFilesMax: OPEN_FILES_MAX, log: silentLog })
+  const fileSystem = guardFileSystemFsyncs(disk, failure, 2)
+  files = new FilePool(fileSystem, OPEN_FILES_MAX, silentLog)
 })
 
 function bytes(value: number): Uint8Array {

@@ -18,8 +18,7 @@ export async function diskWith(
   await disk.makeDirectory(LOG_PATH)
   for (const directory of ['/', '/data']) await disk.syncDirectory(directory)
   await writeFile(disk, ACTIVE, bytes)
-  const file = { fileSystem: disk, cpu, path: EPOCHS, format: 'leader-epochs', version: 1 }
-  await new AtomicFile(file).write(epochs)
+  await new AtomicFile({ fileSystem: disk, cpu }, EPOCHS, 'leader-epochs', 1).write(epochs)
   return disk
 }
 

@@ -302,7 +302,7 @@ describe('the files after a compaction', () => {
     await compacted(disk)
     const { AtomicFile } = await import('../../../../src/io/storage/files/atomic-file.ts')
     const path = `${LOG_PATH}/compaction`
-    await new AtomicFile({ fileSystem: disk, cpu, path, format: 'compaction', version: 2 }).write({})
+    await new AtomicFile({ fileSystem: disk, cpu }, path, 'compaction', 2).write({})
     await expect(open(disk)).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
   })
 
