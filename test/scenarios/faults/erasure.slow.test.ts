@@ -98,9 +98,9 @@ it('a repair copies the value from a replica that has not erased it yet -> hidde
   await run(topic.erase('ada'))
   await skip(13 * HOUR_MS)
   expect(nodesWith('secret')).not.toContain(leader.id)
-  const { compaction, health, files } = log.replicaOn(leader)!.log
+  const { compaction, health, context } = log.replicaOn(leader)!.log
   const held = vi.spyOn(compaction, 'erase').mockResolvedValue(null)
-  leader.disk.fileSystem.flip(files.segments.all[0]!.path, 66, 1)
+  leader.disk.fileSystem.flip(context.segments.all[0]!.path, 66, 1)
   await run(health.scrub(async () => {}))
   await stage.until(() => health.corruptRanges.length === 0)
   expect(nodesWith('secret')).toContain(leader.id)

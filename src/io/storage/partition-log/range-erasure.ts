@@ -95,7 +95,7 @@ async function scanIntactBatches(
 
 /** Empty batches that cover the range, one for each leader epoch in it. */
 function emptyBatchesFor(
-  { epochs, files, firstReadableOffset }: PartitionLog,
+  { epochs, context, firstReadableOffset }: PartitionLog,
   { offset, endOffset }: CorruptRange,
 ): Uint8Array {
   const firstOffset = Math.max(offset, firstReadableOffset)
@@ -107,7 +107,7 @@ function emptyBatchesFor(
     parts.map(({ epoch: leaderEpoch, startOffset: baseOffset }, i) =>
       emptyBatch(
         { baseOffset, nextOffset: parts[i + 1]?.startOffset ?? endOffset, leaderEpoch },
-        files.segments.context.cpu,
+        context.cpu,
       ),
     ),
   )
