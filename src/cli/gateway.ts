@@ -11,10 +11,10 @@ import { LONG_POLL_DEFAULT_MS } from '../http/router.ts'
 import { type HostPort, hostInUrl, isLoopbackHost, withoutBrackets } from '../io/net/server-address.ts'
 import { createNodeClock } from '../io/platform/node/node-clock.ts'
 import { tuneGatewayHeap } from '../io/platform/node/node-heap.ts'
+import { createNodeProcess } from '../io/platform/node/node-process.ts'
 import { checkTopicName } from '../model/topic-name.ts'
 import { Gateway, type GatewayOptions } from '../server/gateway/gateway.ts'
 import { createLogger } from '../server/logger.ts'
-import { nodeProcess } from '../server/node-environment.ts'
 import { NodeTls } from '../server/security/node-tls.ts'
 import { listenForStop } from './launch/broker-identity.ts'
 import { type CommonOptions, resolveConnection, withConnectionOptions } from './terminal/client-options.ts'
@@ -126,7 +126,7 @@ async function serveGateway(flags: GatewayFlags, terminal: Terminal): Promise<vo
     log.info('signal-ignored', { signal, stopping: terminal.interrupted.aborted }),
   )
   const gateway = await Gateway.start({ ...options, connection, tls, log })
-  const heapTuning = tuneGatewayHeap(nodeProcess().memoryMaxBytes)
+  const heapTuning = tuneGatewayHeap(createNodeProcess().memoryMaxBytes)
   const { url, metricsUrl } = gateway
   log.info('serving', { url, metricsUrl, bootstrap: connection.bootstrap, limits: options.limits })
   // Under a local cluster, stdout is the log file.
@@ -192,7 +192,7 @@ function parseAddress(text: string, option: string): HostPort {
  * quarter, assuming that each token's client connects to four brokers.
  */
 function parseLimits({ maxLiveReaders, maxTokens }: GatewayFlags): GatewayOptions['limits'] {
-  const { memoryMaxBytes, descriptorsMax } = nodeProcess()
+  const { memoryMaxBytes, descriptorsMax } = createNodeProcess()
   const least = (...counts: number[]): number => Math.floor(Math.min(...counts))
   const liveReaders =
     parseOptionalInteger(maxLiveReaders, { option: '--max-live-readers', min: 1, max: 1_000_000 }) ??

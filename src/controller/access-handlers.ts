@@ -137,9 +137,9 @@ function redact(record: MetadataRecord): MetadataRecord {
  * since backups may run under another account. Some mounts do not support chmod, so a failure is only logged.
  */
 export function restrictDirectoryIfUsersExist(
-  { fileSystem, log }: Pick<ControllerEnvironment, 'fileSystem' | 'log'>,
+  { fileSystem, log }: ControllerEnvironment,
   path: string,
-): (image: Pick<ClusterImage, 'users'>) => void {
+): (image: ClusterImage) => void {
   let isAttempted = false
   return ({ users }) => {
     if (isAttempted || users.size === 0) return

@@ -14,7 +14,7 @@ import type { Connection, PeerIdentity } from '../io/net/connection.ts'
 import { type FileSystem, joinPath } from '../io/storage/files/file-system.ts'
 import type { LogDirectory } from '../io/storage/log-directory.ts'
 import { VltavaError } from '../model/errors.ts'
-import type { DirectoryId, IncarnationId, NodeId } from '../model/ids.ts'
+import type { ClusterId, DirectoryId, IncarnationId, NodeId } from '../model/ids.ts'
 
 export interface ControllerEnvironment {
   readonly clock: Clock
@@ -31,19 +31,19 @@ export type ControllerSettings = ComponentSettings<'controller'> & {
   readonly autoFinalize: string
 }
 
-export type ControllerDirectory = Pick<
-  LogDirectory,
-  | 'path'
-  | 'directoryId'
-  | 'clusterId'
-  | 'adoptClusterId'
-  | 'raiseMetadataVersion'
-  | 'openMetadataLog'
-  | 'forgetMetadataLog'
->
-
 /** Returns an authenticated connection to another node, opening it if needed. A configured address overrides `url`. */
 export type ConnectPeer = (nodeId: NodeId, url?: string | null) => Promise<Connection>
+
+/**
+ * The nodes that connect to this node. Its configured voter list may be outdated, so that its probes miss an existing cluster. But the
+ * nodes of that cluster keep dialing each of their voters, and such a connection keeps this node from founding a second cluster.
+ */
+interface Callers {
+  /** An authenticated node that has connected as a member of a cluster, if there was one. */
+  readonly member: () => { readonly nodeId: NodeId; readonly clusterId: ClusterId | null } | null
+  /** Whether this node waits briefly for such a connection before it founds a cluster. */
+  readonly areAwaited: boolean
+}
 
 export interface ControllerContext extends ControllerEnvironment {
   readonly tasks: TaskScope
@@ -55,8 +55,9 @@ export interface ControllerContext extends ControllerEnvironment {
   readonly url: string | null
   /** The controllers in controller.quorum.voters, including this node. */
   readonly configuredVoters: readonly NodeId[]
-  readonly directory: ControllerDirectory
+  readonly directory: LogDirectory
   readonly connectPeer: ConnectPeer
+  readonly callers?: Callers
 }
 
 /** The context of a running member of the quorum. Its `tasks` are cancelled when the member stops. */

@@ -20,27 +20,17 @@ import { addAccessHandlers, restrictDirectoryIfUsersExist } from './access-handl
 import { addAdminHandlers } from './admin-handlers.ts'
 import type { OwnVote } from './auto-joiner.ts'
 import { addBrokerHandlers } from './broker-handlers.ts'
-import { metadataPathOf } from './controller-context.ts'
+import { type ControllerContext, metadataPathOf } from './controller-context.ts'
 import { brokerProblems, spreadProblems } from './controller-problems.ts'
-import {
-  ClusterFormation,
-  type FormationContext,
-  type QuorumMembership,
-  voterListProblems,
-} from './formation.ts'
-import { SnapshotFiles } from './metadata-snapshots.ts'
+import { ClusterFormation, type QuorumMembership, voterListProblems } from './formation.ts'
 import { addQuorumHandlers, receiveRaftMessage } from './quorum-handlers.ts'
 import { HardStateFile, RaftLogStore, type StoredLog, segmentBytesFor } from './raft-log-store.ts'
 import { type HandleWithVoter, Voter } from './voter.ts'
 
-export interface ControllerNodeOptions extends FormationContext {
-  /** The controller neither votes nor campaigns until this resolves, and does not start if it rejects. */
-  readonly beforeJoiningQuorum?: (storedLog: StoredLog) => Promise<void>
-}
-
 export class ControllerNode {
   readonly tasks: TaskScope
-  readonly #context: ControllerNodeOptions
+  readonly #context: ControllerContext
+  readonly #beforeJoiningQuorum: ((storedLog: StoredLog) => Promise<void>) | undefined
   readonly #formation: ClusterFormation
   readonly #formationTasks: TaskScope
   readonly #hardStateFile: HardStateFile
@@ -52,10 +42,12 @@ export class ControllerNode {
   #hadClusterIdAtStart = false
   #stopped = false
 
-  constructor(context: ControllerNodeOptions) {
+  /** @param beforeJoiningQuorum the controller neither votes nor campaigns until this resolves, and does not start if it rejects */
+  constructor(context: ControllerContext, beforeJoiningQuorum?: (storedLog: StoredLog) => Promise<void>) {
     const { nodeId, configuredVoters: voters } = context
     assert(voters.includes(nodeId), `controller ${nodeId} is not among the voters ${voters.join(', ')}`)
     this.#context = context
+    this.#beforeJoiningQuorum = beforeJoiningQuorum
     this.tasks = context.tasks
     this.#formationTasks = context.tasks.child()
     this.#hardStateFile = new HardStateFile(context, metadataPathOf(context.directory))
@@ -210,25 +202,16 @@ export class ControllerNode {
       const context = this.#context
       const { directory, settings } = context
       const path = metadataPathOf(directory)
-      const snapshotFiles = new SnapshotFiles({ ...context, path })
-      const store = new RaftLogStore({
-        environment: context,
-        directory,
-        hardState: this.#hardStateFile,
-        snapshots: snapshotFiles,
-        segmentBytes: segmentBytesFor(settings.bytesBetweenSnapshots),
-      })
+      const segmentBytes = segmentBytesFor(settings.bytesBetweenSnapshots)
+      const store = new RaftLogStore(context, directory, this.#hardStateFile, segmentBytes)
       const storedLog = await store.open()
-      await context.beforeJoiningQuorum?.(storedLog)
+      await this.#beforeJoiningQuorum?.(storedLog)
       const checkpoint = new MetadataCheckpoint(context, path)
       await checkpoint.load()
       if (this.#stopped) return
       const initialVoters = formation.voters.map(({ nodeId }) => nodeId)
       const own = { tasks: this.tasks.child(), directoryId: this.voterDirectoryId, isNewcomer }
-      const voter = new Voter(
-        { ...context, ...own, formation, initialVoters },
-        { store, storedLog, snapshotFiles, checkpoint },
-      )
+      const voter = new Voter({ ...context, ...own, formation, initialVoters }, store, storedLog, checkpoint)
       voter.controller.onImage(restrictDirectoryIfUsersExist(context, path))
       voter.controller.onImage((image) => {
         directory.raiseMetadataVersion(image.metadataVersion)

@@ -102,15 +102,9 @@ export class Controller implements StateMachine {
       this.committedLog.restore(loaded.snapshot)
       this.#checkClusterId()
     }
-    this.#snapshotGenerator = new SnapshotGenerator({
-      ...context,
-      ...context.settings,
-      tasks: context.tasks.child(),
-      files,
-      onWritten: (snapshot) => {
-        const lastDropped = driver().compact(snapshot)
-        if (lastDropped !== null) this.committedLog.compact(snapshot, lastDropped)
-      },
+    this.#snapshotGenerator = new SnapshotGenerator(context, files, (snapshot) => {
+      const lastDropped = driver().compact(snapshot)
+      if (lastDropped !== null) this.committedLog.compact(snapshot, lastDropped)
     })
   }
 
@@ -433,12 +427,11 @@ export class Controller implements StateMachine {
   }
 
   #newBalancer(tasks: TaskScope, { health }: BrokerSessions): LeaderBalancer {
-    const { clock, settings } = this.#context
     const loop = tasks.whenWoken({ name: 'balance-leaders', onError: 'fatal' }, async (run) => {
       await this.runForTask(run, (context) => decidePreferredLeaders(context, health))
       return NEVER
     })
-    return new LeaderBalancer({ clock, settings, balance: () => loop.wake() }, this.#image)
+    return new LeaderBalancer(this.#context, this.#image, () => loop.wake())
   }
 
   #stepDown(): void {

@@ -21,7 +21,7 @@ import { AtomicFile, isObject } from '../io/storage/files/atomic-file.ts'
 import { joinPath } from '../io/storage/files/file-system.ts'
 import { toVltavaError, VltavaError } from '../model/errors.ts'
 import { directoryIdSchema } from '../model/id-schemas.ts'
-import type { ClusterId, DirectoryId, NodeId } from '../model/ids.ts'
+import type { DirectoryId, NodeId } from '../model/ids.ts'
 import { ROUND_TRIP_TIMEOUT_MS } from '../model/limits.ts'
 import type { NodeFinding } from '../model/problems.ts'
 import { type ControllerContext, type ControllerEnvironment, metadataPathOf } from './controller-context.ts'
@@ -70,30 +70,15 @@ interface PeerDiscoveryResponse extends DiscoveryResponse {
   readonly nodeId: NodeId
 }
 
-export interface FormationContext extends ControllerContext {
-  readonly callers?: Callers | undefined
-}
-
-/**
- * The nodes that connect to this node. Its configured voter list may be outdated, so that its probes miss an existing cluster. But the
- * nodes of that cluster keep dialing each of their voters, and such a connection keeps this node from founding a second cluster.
- */
-interface Callers {
-  /** An authenticated node that has connected as a member of a cluster, if there was one. */
-  readonly member: () => { readonly nodeId: NodeId; readonly clusterId: ClusterId | null } | null
-  /** Whether this node waits CALLER_WAIT_MS for such a connection before it founds a cluster. */
-  readonly areAwaited: boolean
-}
-
 export class ClusterFormation {
-  readonly #context: FormationContext
+  readonly #context: ControllerContext
   readonly #hardStateFile: HardStateFile
   readonly #file: FormationFile
   readonly #retryBackoffSleeper: InterruptibleSleep
   #membership: QuorumMembership | null = null
   #lastWarning = { text: '', atMs: 0 }
 
-  constructor(context: FormationContext, hardStateFile: HardStateFile) {
+  constructor(context: ControllerContext, hardStateFile: HardStateFile) {
     this.#context = context
     this.#hardStateFile = hardStateFile
     this.#file = new FormationFile(context, metadataPathOf(context.directory))

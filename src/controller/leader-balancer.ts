@@ -1,9 +1,9 @@
 // Automatic preferred leader election, run periodically and shortly after brokers return. Without it, a restarted broker would
 // never get its leaderships back.
-import type { Clock, Timer } from '../base/clock.ts'
+import type { Timer } from '../base/clock.ts'
 import { type ClusterImage, isBrokerActive, ordinaryBrokers } from '../core/metadata/cluster-image.ts'
 import { hasLeaderImbalance } from '../core/metadata/decisions/decide-elections.ts'
-import type { ControllerSettings } from './controller-context.ts'
+import type { ControllerContext } from './controller-context.ts'
 
 /** Debounce delay after a broker state change, so that leaders move only once when several nodes start in sequence. */
 const DEBOUNCE_MS = 5_000
@@ -12,16 +12,10 @@ const DEBOUNCE_BROKER_DOWN_MS = 30_000
 /** Maximum debounce delay. The delay doubles after each rebalance, in case a broker is flapping. */
 const DEBOUNCE_MAX_MS = 60_000
 
-export interface LeaderBalancerOptions {
-  readonly clock: Clock
-  /** Read on each use, because the leader rebalance interval is a dynamic config. */
-  readonly settings: Pick<ControllerSettings, 'balanceIntervalMs'>
-  /** Runs one preferred leader election. Failures are retried at the next check. */
-  readonly balance: () => void
-}
-
 export class LeaderBalancer {
-  readonly #options: LeaderBalancerOptions
+  readonly #context: ControllerContext
+  /** Runs one preferred leader election. Failures are retried at the next check. */
+  readonly #balance: () => void
   #image: ClusterImage
   #periodicBalanceTimer: Timer | null = null
   #intervalMs = 0
@@ -29,8 +23,9 @@ export class LeaderBalancer {
   #debounceMs = DEBOUNCE_MS
 
   /** The first rebalance is delayed, because a new active controller has few heartbeats from its brokers yet. */
-  constructor(options: LeaderBalancerOptions, image: ClusterImage) {
-    this.#options = options
+  constructor(context: ControllerContext, image: ClusterImage, balance: () => void) {
+    this.#context = context
+    this.#balance = balance
     this.#image = image
     this.#schedulePeriodicBalance()
     this.#scheduleDebouncedBalance()
@@ -40,7 +35,8 @@ export class LeaderBalancer {
   onImage(image: ClusterImage): void {
     const { brokers } = this.#image
     this.#image = image
-    const intervalChanged = this.#options.settings.balanceIntervalMs !== this.#intervalMs
+    // The leader rebalance interval is a dynamic config.
+    const intervalChanged = this.#context.settings.balanceIntervalMs !== this.#intervalMs
     if (intervalChanged) this.#schedulePeriodicBalance()
     if (intervalChanged || image.brokers !== brokers) this.#scheduleDebouncedBalance()
   }
@@ -51,14 +47,14 @@ export class LeaderBalancer {
   }
 
   #schedulePeriodicBalance(): void {
-    const { clock, settings, balance } = this.#options
+    const { clock, settings } = this.#context
     this.#periodicBalanceTimer?.cancel()
     this.#intervalMs = settings.balanceIntervalMs
     if (this.#intervalMs === 0) return
     this.#periodicBalanceTimer = clock.setTimer(this.#intervalMs, () => {
       this.#debounceMs = DEBOUNCE_MS
       this.#schedulePeriodicBalance()
-      balance()
+      this.#balance()
     })
   }
 
@@ -67,12 +63,12 @@ export class LeaderBalancer {
     if (this.#intervalMs === 0) return
     const allActive = ordinaryBrokers(this.#image).every(isBrokerActive)
     const pauseMs = Math.max(this.#debounceMs, allActive ? DEBOUNCE_MS : DEBOUNCE_BROKER_DOWN_MS)
-    this.#debounceTimer = this.#options.clock.setTimer(pauseMs, () => {
+    this.#debounceTimer = this.#context.clock.setTimer(pauseMs, () => {
       if (!hasLeaderImbalance(this.#image)) return
       this.#debounceMs = Math.min(this.#debounceMs * 2, DEBOUNCE_MAX_MS)
       // Check again later for preferred replicas that are not in the ISR yet.
       this.#scheduleDebouncedBalance()
-      this.#options.balance()
+      this.#balance()
     })
   }
 }

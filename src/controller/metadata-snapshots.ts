@@ -25,7 +25,7 @@ import {
 } from '../io/storage/files/file-system.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { Lineage } from '../model/metadata-lineage.ts'
-import type { ControllerEnvironment } from './controller-context.ts'
+import type { ControllerContext, ControllerEnvironment } from './controller-context.ts'
 
 interface SnapshotState {
   readonly image: ClusterImage
@@ -97,28 +97,26 @@ export interface LoadedSnapshot {
   readonly image: ClusterImage
 }
 
-interface SnapshotFilesOptions extends Pick<ControllerEnvironment, 'fileSystem' | 'cpu' | 'log'> {
-  /** The `metadata` directory, which must exist. */
-  readonly path: string
-}
-
 /**
  * Snapshot files, named metadata/<offset>-<term>.checkpoint as in Kafka. Each is written to a temporary file, fsynced and renamed, so a
  * file with the final name is complete (RAFT-28). The latest two are kept: if the latest is corrupt, the node starts from the previous one
  * and replays the log.
  */
 export class SnapshotFiles {
-  readonly #options: SnapshotFilesOptions
+  readonly #environment: ControllerEnvironment
+  readonly #path: string
 
-  constructor(options: SnapshotFilesOptions) {
-    this.#options = options
+  /** @param path the `metadata` directory, which must exist */
+  constructor(environment: ControllerEnvironment, path: string) {
+    this.#environment = environment
+    this.#path = path
   }
 
   /** Lists the snapshots on disk, newest first, without validating them. */
   async list(): Promise<readonly EntryId[]> {
-    const { fileSystem, path } = this.#options
+    const { fileSystem } = this.#environment
     const ids: EntryId[] = []
-    for (const { name, isDirectory } of await fileSystem.list(path)) {
+    for (const { name, isDirectory } of await fileSystem.list(this.#path)) {
       const match = isDirectory ? null : FILE_NAME_PATTERN.exec(name)
       if (match !== null) ids.push({ index: Number(match[1]), term: Number(match[2]) })
     }
@@ -130,7 +128,7 @@ export class SnapshotFiles {
    * snapshot is renamed to <name>.damaged and never loaded: brokers would delete the partitions missing from it (JEP-19).
    */
   async loadNewest(): Promise<LoadedSnapshot | null> {
-    const { cpu, log, fileSystem, path } = this.#options
+    const { cpu, log, fileSystem } = this.#environment
     await this.#removeTempFiles()
     for (const id of await this.list()) {
       const data = await readSmallFile(fileSystem, this.#pathOf(id))
@@ -144,7 +142,7 @@ export class SnapshotFiles {
         if (!(thrown instanceof VltavaError)) throw thrown
         log.error('metadata-snapshot-damaged', { path: this.#pathOf(id), reason: messageWithCauses(thrown) })
         await fileSystem.rename(this.#pathOf(id), `${this.#pathOf(id)}.damaged`)
-        await fileSystem.syncDirectory(path)
+        await fileSystem.syncDirectory(this.#path)
       }
     }
     return null
@@ -155,7 +153,7 @@ export class SnapshotFiles {
    * lazily, so a generator can encode between writes. Different snapshots may be written concurrently.
    */
   async write(id: EntryId, parts: Iterable<Uint8Array>): Promise<Uint8Array> {
-    const { fileSystem, path } = this.#options
+    const { fileSystem } = this.#environment
     const tempPath = `${this.#pathOf(id)}.part`
     const written: Uint8Array[] = []
     let sizeBytes = 0
@@ -179,49 +177,42 @@ export class SnapshotFiles {
       await handle.close()
     }
     await fileSystem.rename(tempPath, this.#pathOf(id))
-    await fileSystem.syncDirectory(path)
+    await fileSystem.syncDirectory(this.#path)
     return concatBytes(written)
   }
 
   /** Removes all but the latest two snapshots. Returns the last log index that both cover; 0 if there is only one. */
   async removeOld(): Promise<number> {
-    const { fileSystem, path } = this.#options
+    const { fileSystem } = this.#environment
     const ids = await this.list()
     const old = ids.slice(SNAPSHOTS_KEPT)
     for (const id of old) await removeIfPresent(fileSystem, this.#pathOf(id))
-    if (old.length > 0) await fileSystem.syncDirectory(path)
+    if (old.length > 0) await fileSystem.syncDirectory(this.#path)
     return ids[SNAPSHOTS_KEPT - 1]?.index ?? 0
   }
 
   async #removeTempFiles(): Promise<void> {
-    const { fileSystem, path } = this.#options
-    for (const { name } of await fileSystem.list(path)) {
-      if (TEMP_NAME_PATTERN.test(name)) await removeIfPresent(fileSystem, joinPath(path, name))
+    const { fileSystem } = this.#environment
+    for (const { name } of await fileSystem.list(this.#path)) {
+      if (TEMP_NAME_PATTERN.test(name)) await removeIfPresent(fileSystem, joinPath(this.#path, name))
     }
   }
 
   #pathOf({ index, term }: EntryId): string {
     const name = `${String(index).padStart(20, '0')}-${String(term).padStart(10, '0')}.checkpoint`
-    return joinPath(this.#options.path, name)
+    return joinPath(this.#path, name)
   }
 }
 
 /** Added to each log entry's size, so that empty entries also count toward the next snapshot. */
 const ENTRY_OVERHEAD_BYTES = 24
 
-interface SnapshotGeneratorOptions extends Pick<ControllerEnvironment, 'clock' | 'cpu' | 'log'> {
-  readonly tasks: TaskScope
-  readonly files: SnapshotFiles
-  readonly bytesBetweenSnapshots: number
-  /** A snapshot is due at the first commit after this interval; 0 disables the time trigger. */
-  readonly snapshotIntervalMs: number
-  /** Called once a snapshot is durable. */
-  readonly onWritten: (snapshot: Snapshot) => void
-}
-
 /** Writes a snapshot of the committed metadata when due, one at a time. The image is immutable, so commits continue meanwhile. */
 export class SnapshotGenerator {
-  readonly #options: SnapshotGeneratorOptions
+  readonly #context: ControllerContext
+  readonly #tasks: TaskScope
+  readonly #files: SnapshotFiles
+  readonly #onWritten: (snapshot: Snapshot) => void
   /** One task for all snapshots, so that its failures add up however far apart they are. */
   readonly #writer: TaskLoop
   #bytesSinceSnapshot = 0
@@ -229,10 +220,14 @@ export class SnapshotGenerator {
   /** The state that is being written. */
   #pending: SnapshotState | null = null
 
-  constructor(options: SnapshotGeneratorOptions) {
-    this.#options = options
-    this.#lastSnapshotAtMs = options.clock.monotonicMs()
-    this.#writer = options.tasks.whenWoken({ name: 'metadata-snapshot', onError: 'fatal' }, async (run) => {
+  /** @param onWritten called once a snapshot is durable */
+  constructor(context: ControllerContext, files: SnapshotFiles, onWritten: (snapshot: Snapshot) => void) {
+    this.#context = context
+    this.#tasks = context.tasks.child()
+    this.#files = files
+    this.#onWritten = onWritten
+    this.#lastSnapshotAtMs = context.clock.monotonicMs()
+    this.#writer = this.#tasks.whenWoken({ name: 'metadata-snapshot', onError: 'fatal' }, async (run) => {
       await this.#writeSnapshot(this.#pending!, run)
       this.#pending = null
       return NEVER
@@ -242,8 +237,8 @@ export class SnapshotGenerator {
   /** Starts a snapshot if one is due. `state` is the state after applying the newly committed `entries`. */
   maybeSnapshot(entries: readonly Entry[], state: SnapshotState): void {
     for (const { data } of entries) this.#bytesSinceSnapshot += ENTRY_OVERHEAD_BYTES + (data?.length ?? 0)
-    const { clock, bytesBetweenSnapshots, snapshotIntervalMs } = this.#options
-    const nowMs = clock.monotonicMs()
+    const { bytesBetweenSnapshots, snapshotIntervalMs } = this.#context.settings
+    const nowMs = this.#context.clock.monotonicMs()
     const isDue =
       this.#bytesSinceSnapshot >= bytesBetweenSnapshots ||
       (snapshotIntervalMs > 0 && nowMs - this.#lastSnapshotAtMs >= snapshotIntervalMs)
@@ -256,24 +251,24 @@ export class SnapshotGenerator {
   /** Call when a snapshot starts locally or arrives from the leader. */
   resetSnapshotTriggers(): void {
     this.#bytesSinceSnapshot = 0
-    this.#lastSnapshotAtMs = this.#options.clock.monotonicMs()
+    this.#lastSnapshotAtMs = this.#context.clock.monotonicMs()
   }
 
   /** Resolves when no snapshot write is in flight. */
   async stop(): Promise<void> {
-    await this.#options.tasks.stop()
+    await this.#tasks.stop()
   }
 
   async #writeSnapshot(state: SnapshotState, run: TaskRun): Promise<void> {
-    const { clock, cpu, files, log, tasks, onWritten } = this.#options
+    const { clock, cpu, log } = this.#context
     const id = { index: state.image.metadataOffset, term: state.term }
     try {
-      const data = await files.write(id, encodeSnapshot(state, { cpu, wallMs: clock.wallMs() }))
-      if (tasks.isStopped) return
+      const data = await this.#files.write(id, encodeSnapshot(state, { cpu, wallMs: clock.wallMs() }))
+      if (this.#tasks.isStopped) return
       log.info('metadata-snapshot-made', { ...id, bytes: data.length })
-      onWritten({ ...id, data })
+      this.#onWritten({ ...id, data })
     } catch (error) {
-      if (tasks.isStopped) return
+      if (this.#tasks.isStopped) return
       if (!isTransientError(error)) throw error
       // Not fatal, since the log is still complete. The next snapshot is attempted after the usual interval.
       run.recordFailure(error)

@@ -16,13 +16,14 @@ import { forEachBatch, readRecords } from '../formats/record/batch-reader.ts'
 import { validateBatch } from '../formats/record/batch-validation.ts'
 import { AtomicFile, isNonNegativeInteger, isObject } from '../io/storage/files/atomic-file.ts'
 import { joinPath } from '../io/storage/files/file-system.ts'
+import type { LogDirectory } from '../io/storage/log-directory.ts'
 import { LOG_SETTINGS_DEFAULT, type LogSettings } from '../io/storage/partition-log/log-context.ts'
 import type { PartitionLog } from '../io/storage/partition-log/partition-log.ts'
 import { VltavaError } from '../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../model/limits.ts'
-import type { ControllerDirectory, ControllerEnvironment } from './controller-context.ts'
+import { type ControllerEnvironment, metadataPathOf } from './controller-context.ts'
 import { corruptMetadataLogMessage } from './corrupt-metadata-log.ts'
-import { decodeSnapshot, type LoadedSnapshot, type SnapshotFiles } from './metadata-snapshots.ts'
+import { decodeSnapshot, type LoadedSnapshot, SnapshotFiles } from './metadata-snapshots.ts'
 import type { PersistedState, RaftStore } from './raft-driver.ts'
 
 const SEGMENT_BYTES_DEFAULT = 64 * 1024 * 1024
@@ -48,21 +49,25 @@ export interface StoredLog {
   readonly entries: readonly Entry[]
 }
 
-interface RaftLogStoreOptions {
-  readonly environment: ControllerEnvironment
-  readonly directory: Pick<ControllerDirectory, 'openMetadataLog'>
-  /** The file with Raft's current term and the vote in it. */
-  readonly hardState: HardStateFile
-  readonly snapshots: SnapshotFiles
-  readonly segmentBytes?: number
-}
-
 export class RaftLogStore implements RaftStore {
-  readonly #options: RaftLogStoreOptions
+  readonly snapshots: SnapshotFiles
+  readonly #environment: ControllerEnvironment
+  readonly #directory: LogDirectory
+  readonly #hardStateFile: HardStateFile
+  readonly #segmentBytes: number
   #log: PartitionLog | null = null
 
-  constructor(options: RaftLogStoreOptions) {
-    this.#options = options
+  constructor(
+    environment: ControllerEnvironment,
+    directory: LogDirectory,
+    hardStateFile: HardStateFile,
+    segmentBytes = SEGMENT_BYTES_DEFAULT,
+  ) {
+    this.snapshots = new SnapshotFiles(environment, metadataPathOf(directory))
+    this.#environment = environment
+    this.#directory = directory
+    this.#hardStateFile = hardStateFile
+    this.#segmentBytes = segmentBytes
   }
 
   /**
@@ -70,10 +75,10 @@ export class RaftLogStore implements RaftStore {
    * entries are corrupt.
    */
   async open(): Promise<StoredLog> {
-    const { directory, segmentBytes = SEGMENT_BYTES_DEFAULT } = this.#options
-    const hardState = await this.#options.hardState.read()
-    const loadedSnapshot = await this.#options.snapshots.loadNewest()
-    const log = await directory.openMetadataLog({ settings: { ...METADATA_LOG_SETTINGS, segmentBytes } })
+    const hardState = await this.#hardStateFile.read()
+    const loadedSnapshot = await this.snapshots.loadNewest()
+    const settings = { ...METADATA_LOG_SETTINGS, segmentBytes: this.#segmentBytes }
+    const log = await this.#directory.openMetadataLog({ settings })
     this.#log = log
     const baseIndex = loadedSnapshot?.snapshot.index ?? 0
     if (log.logStartOffset > baseIndex) throw this.#gapAfterSnapshotError(log.logStartOffset, baseIndex)
@@ -89,11 +94,11 @@ export class RaftLogStore implements RaftStore {
    * replaces, truncate conflicting entries, append the new entries.
    */
   async persist({ hardState, snapshot, entries }: PersistedState): Promise<void> {
-    if (hardState !== null) await this.#options.hardState.write(hardState)
+    if (hardState !== null) await this.#hardStateFile.write(hardState)
     if (snapshot !== null) {
       // Validate the snapshot while the old log still exists. If it is corrupt, the node fails and refetches it after a restart.
-      decodeSnapshot(snapshot, this.#options.environment.cpu)
-      await this.#options.snapshots.write(snapshot, [snapshot.data])
+      decodeSnapshot(snapshot, this.#environment.cpu)
+      await this.snapshots.write(snapshot, [snapshot.data])
       await this.#requireLog().truncateFullyAndStartAt(snapshot.index)
     }
     if (entries.length === 0) return
@@ -108,7 +113,7 @@ export class RaftLogStore implements RaftStore {
 
   /** Deletes all but the two latest snapshots, and the segments that neither needs. Must not run concurrently with `persist`. */
   async compact(): Promise<void> {
-    const index = await this.#options.snapshots.removeOld()
+    const index = await this.snapshots.removeOld()
     await this.#requireLog().deleteSegmentsBefore(index)
   }
 
@@ -129,7 +134,7 @@ export class RaftLogStore implements RaftStore {
   }
 
   #encodeEntry({ index, term, data, voters }: Entry): Uint8Array {
-    const { cpu, clock } = this.#options.environment
+    const { cpu, clock } = this.#environment
     const builder = new BatchBuilder({
       cpu,
       maxBytes: BATCH_ABSOLUTE_MAX_BYTES,
@@ -165,7 +170,7 @@ export class RaftLogStore implements RaftStore {
   }
 
   #decodeEntry(bytes: Uint8Array, position: number): Entry {
-    const { cpu } = this.#options.environment
+    const { cpu } = this.#environment
     const sizeBytes = validateBatch(bytes, position, {
       cpu,
       maxBytes: BATCH_ABSOLUTE_MAX_BYTES,

@@ -12,12 +12,13 @@ import { standbyAddressesOf } from '../core/metadata/recovery/decide-rejoin.ts'
 import type { RecoveredState } from '../core/metadata/recovery/recovered-image.ts'
 import { decodeWire } from '../formats/protocol/wire/codec.ts'
 import { maxTimestampOf } from '../formats/record/batch-format.ts'
+import type { LogDirectory } from '../io/storage/log-directory.ts'
 import type { DirectoryId } from '../model/ids.ts'
 import { EMPTY_LINEAGE, extendLineage, type Lineage } from '../model/metadata-lineage.ts'
 import type { NodeAddress } from '../model/recovery.ts'
-import { type ControllerDirectory, type ControllerEnvironment, metadataPathOf } from './controller-context.ts'
+import { type ControllerEnvironment, metadataPathOf } from './controller-context.ts'
 import { FormationFile } from './formation.ts'
-import { encodeSnapshot, lineageOfSnapshot, SnapshotFiles } from './metadata-snapshots.ts'
+import { encodeSnapshot, lineageOfSnapshot } from './metadata-snapshots.ts'
 import { HardStateFile, RaftLogStore, type StoredLog } from './raft-log-store.ts'
 
 export interface StoredMetadata {
@@ -60,17 +61,12 @@ export function storedStandbysOf({ loadedSnapshot, entries }: StoredLog): NodeAd
  */
 export async function openStoredMetadata(
   environment: ControllerEnvironment,
-  directory: Pick<ControllerDirectory, 'path' | 'directoryId' | 'openMetadataLog'>,
+  directory: LogDirectory,
 ): Promise<StoredMetadata | null> {
   const path = metadataPathOf(directory)
   const membership = await new FormationFile(environment, path).read()
   if (membership === null || !membership.takesPart) return null
-  const store = new RaftLogStore({
-    environment,
-    directory,
-    hardState: new HardStateFile(environment, path),
-    snapshots: new SnapshotFiles({ ...environment, path }),
-  })
+  const store = new RaftLogStore(environment, directory, new HardStateFile(environment, path))
   const { hardState, loadedSnapshot, entries } = await store.open()
   let image = loadedSnapshot?.image ?? EMPTY_IMAGE
   let changedAtMs = loadedSnapshot === null ? null : maxTimestampOf(loadedSnapshot.snapshot.data, 0)

@@ -22,9 +22,8 @@ import { AutoJoiner, type OwnVote, ownVoteOf } from './auto-joiner.ts'
 import { Controller } from './controller.ts'
 import type { ControllerSettings, VoterContext } from './controller-context.ts'
 import { BrokerConflicts, LineageGuard } from './lineage-guard.ts'
-import type { SnapshotFiles } from './metadata-snapshots.ts'
-import { RaftDriver, type RaftStore } from './raft-driver.ts'
-import type { StoredLog } from './raft-log-store.ts'
+import { RaftDriver } from './raft-driver.ts'
+import type { RaftLogStore, StoredLog } from './raft-log-store.ts'
 import { RaftPeers } from './raft-peers.ts'
 import { ReplicaAdjuster } from './replica-adjuster.ts'
 import { ReplicaRemovals } from './replica-removals.ts'
@@ -34,16 +33,6 @@ import { StaticDefaultsAdopter } from './static-defaults-adopter.ts'
 const DISK_STALL_ELECTION_TIMEOUTS = 5
 
 const TYPICAL_ENTRY_BYTES = 1_024
-
-/** What a controller keeps on its disk, opened. */
-interface VoterStorage {
-  readonly store: RaftStore
-  /** What `store` had on its disk at the start. */
-  readonly storedLog: StoredLog
-  readonly snapshotFiles: SnapshotFiles
-  /** A file that names the last committed entry which this node has applied. */
-  readonly checkpoint: MetadataCheckpoint
-}
 
 /** Registers a handler that needs a running member of the quorum. While there is none, the request fails with NOT_CONTROLLER. */
 export type HandleWithVoter = <A extends AnyApi>(
@@ -66,7 +55,16 @@ export class Voter {
   readonly #startedAtMs: number
   readonly #isNewCluster: boolean
 
-  constructor(context: VoterContext, { store, storedLog, snapshotFiles, checkpoint }: VoterStorage) {
+  /**
+   * @param storedLog what `store` had on its disk at the start
+   * @param checkpoint a file that names the last committed entry which this node has applied
+   */
+  constructor(
+    context: VoterContext,
+    store: RaftLogStore,
+    storedLog: StoredLog,
+    checkpoint: MetadataCheckpoint,
+  ) {
     this.context = context
     this.#checkpoint = checkpoint
     this.#startedAtMs = context.clock.monotonicMs()
@@ -78,7 +76,7 @@ export class Voter {
       onPeerConnected: (peer) => this.driver.onPeerConnected(peer),
       onPeerDisconnected: (peer) => this.driver.onPeerDisconnected(peer),
     })
-    const snapshots = { loaded: storedLog.loadedSnapshot, files: snapshotFiles }
+    const snapshots = { loaded: storedLog.loadedSnapshot, files: store.snapshots }
     this.controller = new Controller(context, this.peers, () => this.driver, snapshots)
     this.driver = new RaftDriver({
       ...context,

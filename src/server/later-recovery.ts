@@ -3,7 +3,6 @@
 
 import type { BrokerNode } from '../broker/broker-node.ts'
 import { PointFile } from '../broker/standby/point-file.ts'
-import type { ControllerNode } from '../controller/controller-node.ts'
 import { isStandbyNode } from '../core/metadata/cluster-image.ts'
 import type { RecoveryAnswer, Rejoin } from '../core/metadata/recovery/decide-rejoin.ts'
 import { HistoryGate, type PeerHistory } from '../io/net/history-gate.ts'
@@ -13,36 +12,19 @@ import type { FileDependencies } from '../io/storage/files/atomic-file.ts'
 import { joinPath } from '../io/storage/files/file-system.ts'
 import type { LogDirectory } from '../io/storage/log-directory.ts'
 import { VltavaError } from '../model/errors.ts'
-import type { IncarnationId, NodeId } from '../model/ids.ts'
 import { COPY_EPOCHS_MAX, type Copy, type LogEnd, type NodeAddress } from '../model/recovery.ts'
+import type { NodeContext } from './node-context.ts'
 import type { Environment } from './node-environment.ts'
 
-export interface InquiryOptions {
-  readonly environment: Environment
-  /** This node's id, its cluster's id, and the last forced recovery that it belongs to. */
-  readonly own: PeerHistory
-  readonly incarnationId: IncarnationId
-  readonly secret: Uint8Array
-  readonly software: string
-  /** A node that drops packets delays the start by this long. */
-  readonly timeoutMs: number
-}
-
 /**
- * Asks all nodes at once whether the cluster was recovered without this one. The question is an ordinary handshake between peers, which a
- * node of a later recovery refuses. After a refusal, this node also asks whether it may rejoin as a standby, and is then told the new
- * voters. Resolves to the answers of those that prove the cluster secret and belong to a later recovery.
+ * Asks a node whether the cluster was recovered without this one. The question is an ordinary handshake between peers, which a node of a
+ * later recovery refuses. After a refusal, this node also asks whether it may rejoin as a standby, and is then told the new voters.
+ * Resolves to null unless the node proves the cluster secret and belongs to a later recovery.
+ * @param own this node's id, its cluster's id, and the last forced recovery that it belongs to
  */
-export async function askForRecoveries(
-  options: InquiryOptions,
-  nodes: readonly NodeAddress[],
-): Promise<RecoveryAnswer[]> {
-  const answers = await Promise.all(nodes.map((node) => ask(options, node)))
-  return answers.filter((answer) => answer !== null)
-}
-
-async function ask(
-  { environment, own, incarnationId, secret, software, timeoutMs }: InquiryOptions,
+export async function askForRecovery(
+  { environment, incarnationId, secret, software, connectTimeoutMs: timeoutMs }: NodeContext,
+  own: PeerHistory,
   { nodeId: expectedNodeId, url }: NodeAddress,
 ): Promise<RecoveryAnswer | null> {
   const { transport, clock, log, mac, random } = environment
@@ -124,12 +106,8 @@ export async function oldMetadataPathOf(
  * Describes this node's copy of the cluster's data: where its metadata and each of its logs end, or on a standby where its point is. Before
  * a forced recovery on another node, `vltava cluster recover` asks for this, to show whether a recovery here would keep more.
  */
-export async function describeOwnCopy(
-  nodeId: NodeId,
-  broker: BrokerNode | null,
-  controller: ControllerNode | null,
-  pointFile: PointFile,
-): Promise<Copy> {
+export async function describeOwnCopy({ nodeId, roles }: NodeContext, pointFile: PointFile): Promise<Copy> {
+  const { broker, controller } = roles
   const image = controller?.voter?.controller.image ?? null
   const metadata = {
     metadataOffset: image?.metadataOffset ?? null,

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../base/clock.ts'
 import type { BackgroundCompressors, ChecksumsAndCodecs, Hashing, Mac } from '../base/cpu.ts'
 import { type Log, type Logger, toLog } from '../base/log.ts'
-import type { Process, ProcessIdentity } from '../base/process.ts'
+import type { Process } from '../base/process.ts'
 import type { Random } from '../base/random.ts'
 import type { FrameListenerFactory } from '../io/net/frame-stream.ts'
 import { TcpListenerFactory } from '../io/net/node/frame-listener.ts'
@@ -16,7 +16,7 @@ import { createNodeClock } from '../io/platform/node/node-clock.ts'
 import { createBackgroundCompressors, createNodeCpu } from '../io/platform/node/node-cpu.ts'
 import { createNodeHashing, createNodeMac, createNodeRandom } from '../io/platform/node/node-crypto.ts'
 import { tuneHeap } from '../io/platform/node/node-heap.ts'
-import { createNodeProcess, readProcessIdentity } from '../io/platform/node/node-process.ts'
+import { createNodeProcess } from '../io/platform/node/node-process.ts'
 import type { FileSystem } from '../io/storage/files/file-system.ts'
 import { NodeFileSystem } from '../io/storage/files/node-file-system.ts'
 import { splitFileDescriptorLimit } from '../model/file-descriptor-limits.ts'
@@ -97,13 +97,4 @@ export function createNodeEnvironment(logger: Logger): Environment {
     log,
     tuneHeap: () => tuneHeap(process.memoryMaxBytes),
   }
-}
-
-/** For CLI commands that start and stop nodes and check whether they run. */
-export function nodeProcess(): Process {
-  return createNodeProcess()
-}
-
-export function processIdentity(pid: number): ProcessIdentity {
-  return readProcessIdentity(pid)
 }

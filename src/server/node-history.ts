@@ -9,7 +9,6 @@ import { settledWithin } from '../base/async/waiting.ts'
 import { SnapshotFiles } from '../controller/metadata-snapshots.ts'
 import type { StoredLog } from '../controller/raft-log-store.ts'
 import { openStoredMetadata, storedStandbysOf } from '../controller/stored-metadata.ts'
-import type { ClusterImage } from '../core/metadata/cluster-image.ts'
 import {
   decideRejoin,
   type Rejoin,
@@ -20,41 +19,34 @@ import {
 import { HistoryGate, type PeerHistory } from '../io/net/history-gate.ts'
 import { type StoredRefusal, SupersededMarker } from '../io/storage/directory/directory-identity.ts'
 import { joinPath } from '../io/storage/files/file-system.ts'
-import type { LogDirectory } from '../io/storage/log-directory.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { NodeId } from '../model/ids.ts'
 import type { NodeFinding } from '../model/problems.ts'
 import type { NodeAddress, Refusal } from '../model/recovery.ts'
-import { askForRecoveries, type InquiryOptions } from './later-recovery.ts'
+import { askForRecovery } from './later-recovery.ts'
+import { type NodeContext, newestImageOf } from './node-context.ts'
 
 /** A stuck disk must not keep a superseded node running. */
 const MARKER_WRITE_TIMEOUT_MS = 5_000
 /** How long a connection from a node of a later recovery is reported as a problem. Such a node dials its old voters every few seconds. */
 const LATER_CALLER_REPORT_MS = 60_000
 
-interface NodeHistoryOptions extends Omit<InquiryOptions, 'own' | 'secret'> {
-  readonly directory: LogDirectory
-  readonly nodeId: NodeId
-  /** null if the node has generated its secret, so that no other node can prove it. */
-  readonly secret: Uint8Array | null
-  readonly configuredPeers: readonly NodeAddress[]
-  /** The newest metadata of the node's roles; null until they exist. */
-  readonly image: () => ClusterImage | null
-  /** Called just before the start fails. The caller may then start again, and begin with `rejoinAsStandby`. */
-  readonly onMayRejoin: (rejoin: Rejoin) => void
-}
-
 export class NodeHistory {
   /** Compares the histories of two nodes in their handshake. */
   readonly gate: HistoryGate
-  readonly #options: NodeHistoryOptions
+  readonly #context: NodeContext
+  readonly #configuredPeers: readonly NodeAddress[]
+  readonly #onMayRejoin: (rejoin: Rejoin) => void
   readonly #marker: SupersededMarker
   #ending: Promise<void> | undefined
   #laterCaller: { readonly nodeId: NodeId; readonly atMs: number } | null = null
 
-  constructor(options: NodeHistoryOptions) {
-    const { environment, directory, configuredPeers } = options
-    this.#options = options
+  /** @param onMayRejoin called just before the start fails. The caller may then start again, and begin with `rejoinAsStandby`. */
+  constructor(context: NodeContext, onMayRejoin: (rejoin: Rejoin) => void) {
+    const { environment, directory, config, roles } = context
+    this.#context = context
+    this.#configuredPeers = config.peers ?? []
+    this.#onMayRejoin = onMayRejoin
     this.#marker = new SupersededMarker({ ...environment, fileSystem: directory.fileSystem }, directory.path)
     this.gate = new HistoryGate({
       own: () => this.#own,
@@ -65,8 +57,8 @@ export class NodeHistory {
         this.#laterCaller = { nodeId, atMs: environment.clock.monotonicMs() }
       },
       votersForStandby: (nodeId) => {
-        const image = options.image()
-        return image && votersForStandby(image, nodeId, configuredPeers)
+        const image = newestImageOf(roles)
+        return image && votersForStandby(image, nodeId, this.#configuredPeers)
       },
     })
     directory.onClusterJoined = () => this.gate.closeOtherHistories()
@@ -77,7 +69,7 @@ export class NodeHistory {
    * is older than the recovered standby, it does not know that standby and cannot ask it, so the operator has to decide.
    */
   get problems(): readonly NodeFinding[] {
-    const { environment, nodeId } = this.#options
+    const { environment, nodeId } = this.#context
     const caller = this.#laterCaller
     if (caller === null || environment.clock.monotonicMs() - caller.atMs > LATER_CALLER_REPORT_MS) return []
     return [
@@ -98,7 +90,7 @@ export class NodeHistory {
    * @throws VltavaError INVALID_REQUEST if a recovery of the directory was interrupted, INCONSISTENT_CLUSTER_ID if it was superseded
    */
   async checkDirectory(): Promise<void> {
-    const { environment, directory, configuredPeers } = this.#options
+    const { environment, directory } = this.#context
     if (directory.recovery?.stage === 'unfinished')
       throw new VltavaError(
         'INVALID_REQUEST',
@@ -108,7 +100,7 @@ export class NodeHistory {
     if (stored === null) return
     const metadata = await openStoredMetadata({ ...environment, fileSystem: directory.fileSystem }, directory)
     const standbys = metadata === null ? [] : standbyAddressesOf(metadata.image, [])
-    await this.#ask([...configuredPeers, ...standbys, ...(stored.by ? [stored.by] : [])], stored)
+    await this.#ask([...this.#configuredPeers, ...standbys, ...(stored.by ? [stored.by] : [])], stored)
     throw new VltavaError('INCONSISTENT_CLUSTER_ID', stored.reason)
   }
 
@@ -118,13 +110,13 @@ export class NodeHistory {
    * @throws VltavaError INCONSISTENT_CLUSTER_ID if a standby belongs to a later recovery
    */
   askStandbys(storedLog: StoredLog): Promise<void> {
-    const { nodeId: ownId, configuredPeers } = this.#options
+    const { nodeId: ownId } = this.#context
     const standbys = storedStandbysOf(storedLog)
     // A node that is a standby itself also asks the voters: its metadata may be old, and the recovery may have been made on a voter.
     if (!standbys.some(({ nodeId }) => nodeId === ownId)) return this.#ask(standbys, null)
     const image = storedLog.loadedSnapshot?.image
-    const voters = image === undefined ? [] : voterAddressesOf(image, configuredPeers)
-    return this.#ask([...standbys, ...voters, ...configuredPeers], null)
+    const voters = image === undefined ? [] : voterAddressesOf(image, this.#configuredPeers)
+    return this.#ask([...standbys, ...voters, ...this.#configuredPeers], null)
   }
 
   /**
@@ -132,43 +124,49 @@ export class NodeHistory {
    * it has a snapshot of the recovered metadata, which lists the current voters.
    */
   async unlistedVoters(): Promise<readonly NodeAddress[]> {
-    const { environment, directory, configuredPeers, nodeId: ownId } = this.#options
+    const { environment, directory, nodeId: ownId } = this.#context
     const unlisted = (directory.recovery?.voters ?? []).filter(
-      ({ nodeId }) => nodeId !== ownId && !configuredPeers.some((peer) => peer.nodeId === nodeId),
+      ({ nodeId }) => nodeId !== ownId && !this.#configuredPeers.some((peer) => peer.nodeId === nodeId),
     )
     const path = joinPath(directory.path, 'metadata')
     if (unlisted.length === 0 || !(await directory.fileSystem.exists(path))) return unlisted
-    return (await new SnapshotFiles({ ...environment, path }).list()).length === 0 ? unlisted : []
+    return (await new SnapshotFiles(environment, path).list()).length === 0 ? unlisted : []
   }
 
   get #own(): PeerHistory {
-    const { nodeId, directory } = this.#options
+    const { nodeId, directory } = this.#context
     return { nodeId, clusterId: directory.clusterId, recoveryId: directory.recovery?.recoveryId ?? null }
   }
 
   /** Asks these nodes for a later recovery. Resolves if none counts; otherwise stores the refusal and throws it. */
   async #ask(nodes: readonly NodeAddress[], stored: StoredRefusal | null): Promise<void> {
-    const { secret, configuredPeers, nodeId: ownId, onMayRejoin } = this.#options
-    if (secret === null) return
+    const { isSecretGenerated, nodeId: ownId } = this.#context
+    if (isSecretGenerated) return
     // As for every connection between nodes, a configured address wins over an advertised one.
     const byId = new Map(
       nodes.map((node) => [
         node.nodeId,
-        configuredPeers.find(({ nodeId }) => nodeId === node.nodeId) ?? node,
+        this.#configuredPeers.find(({ nodeId }) => nodeId === node.nodeId) ?? node,
       ]),
     )
     byId.delete(ownId)
-    const answers = await askForRecoveries({ ...this.#options, secret, own: this.#own }, [...byId.values()])
-    const answer = decideRejoin(answers, stored?.recoveryId ?? null)
+    const own = this.#own
+    const answers = await Promise.all(
+      [...byId.values()].map((node) => askForRecovery(this.#context, own, node)),
+    )
+    const answer = decideRejoin(
+      answers.filter((one) => one !== null),
+      stored?.recoveryId ?? null,
+    )
     if (answer === null) return
     // The refusal is stored before a rejoin too. After a crash in the middle of that, it tells the next start whom to ask.
     const isStored = await this.#store(answer)
-    if (isStored && answer.voters !== null) onMayRejoin({ ...answer, voters: answer.voters })
+    if (isStored && answer.voters !== null) this.#onMayRejoin({ ...answer, voters: answer.voters })
     throw new VltavaError('INCONSISTENT_CLUSTER_ID', answer.reason)
   }
 
   async #store(refusal: Refusal): Promise<boolean> {
-    const { clock, log } = this.#options.environment
+    const { clock, log } = this.#context.environment
     let isStored = false
     const written = this.#marker.write(this.#own.recoveryId, refusal).then(
       () => {

@@ -1,8 +1,7 @@
 // The composition root: wires up the data directory, listeners, peer connections and roles of one node.
 //
 // Some names that recur: `guard` is the node's authentication, ACLs and quotas. `nodeHistory` keeps nodes from before a forced recovery
-// apart from the recovered cluster. `pointGuard` keeps a standby's point usable. `loopback` is an in-memory network on which the node
-// reaches itself.
+// apart from the recovered cluster. `pointGuard` keeps a standby's point usable.
 
 import { posix, resolve } from 'node:path'
 import { TaskScope } from '../base/async/task-scope.ts'
@@ -13,7 +12,6 @@ import { PointGuard } from '../broker/common/point-guard.ts'
 import { addNativeHandlers } from '../broker/native-handlers.ts'
 import { PointFile } from '../broker/standby/point-file.ts'
 import { ControllerNode } from '../controller/controller-node.ts'
-import type { ClusterImage } from '../core/metadata/cluster-image.ts'
 import type { Rejoin } from '../core/metadata/recovery/decide-rejoin.ts'
 import { CurrentSettings } from '../core/metadata/settings/current-settings.ts'
 import { isTopicDefault } from '../core/metadata/settings/topic-defaults.ts'
@@ -57,9 +55,10 @@ import { MetricsEndpoint } from './metrics/metrics-endpoint.ts'
 import { addStatsHandlers } from './metrics/surveys.ts'
 import type { TrafficSampler } from './metrics/traffic-history.ts'
 import { VitalsMonitor } from './metrics/vitals-monitor.ts'
+import { LOOPBACK_URL, type NodeContext, newestImageOf } from './node-context.ts'
 import type { Environment } from './node-environment.ts'
 import { NodeHistory } from './node-history.ts'
-import { makeSecurityServices, type SecuredNetwork, secureNetwork } from './node-security.ts'
+import { makeSecurityServices, secureNetwork } from './node-security.ts'
 import { PeerConnections } from './peer-connections.ts'
 import { addProblemSurvey } from './problems/problem-survey.ts'
 import {
@@ -74,7 +73,6 @@ import { operatorToken } from './security/operator-token.ts'
 
 const SECRET_BYTES = 32
 const THREAD_POOL_SIZE_DEFAULT = 4
-const LOOPBACK_URL = 'ws://self:1'
 
 /** The options of `NodeServer.start()`. */
 export interface NodeServerOptions {
@@ -98,14 +96,6 @@ export interface NodeServerOptions {
   readonly isNewAddress?: boolean
 }
 
-interface OptionsWithSecuredNetwork extends NodeServerOptions {
-  readonly network: SecuredNetwork | null
-  readonly bootstrapAdmin: BootstrapAdmin | null
-  readonly onMayRejoin: (rejoin: Rejoin) => void
-}
-
-type Roles = Pick<MetricsSource, 'broker' | 'controller'>
-
 /** What `startBroker` and its clients need from the node. */
 interface InProcessAccess {
   /** Leads to this node, whatever the URL. */
@@ -114,10 +104,9 @@ interface InProcessAccess {
   readonly startBrokerRole: () => void
 }
 
-interface NodeComponents extends Roles {
+interface NodeComponents {
   readonly inProcess: InProcessAccess
   readonly guard: SecurityServices
-  readonly directory: LogDirectory
   readonly ports: readonly Pick<Listener, 'close'>[]
   readonly native: readonly NativeListener[]
   readonly peers: PeerConnections
@@ -126,7 +115,6 @@ interface NodeComponents extends Roles {
   readonly heapTuning: Timer | undefined
   readonly vitalsTasks: TaskScope
   readonly traffic: TrafficSampler | null
-  readonly bootstrapAdmin: BootstrapAdmin | null
 }
 
 /**
@@ -149,12 +137,12 @@ interface NodeComponents extends Roles {
 export class NodeServer {
   /** The advertised URL; with several listeners, that of the inter-broker listener. */
   readonly url: string
+  readonly #context: NodeContext
   readonly #components: NodeComponents
-  readonly #network: SecuredNetwork | null
   #stopping: Promise<void> | null = null
 
-  private constructor(components: NodeComponents, network: SecuredNetwork | null) {
-    this.#network = network
+  private constructor(context: NodeContext, components: NodeComponents) {
+    this.#context = context
     this.#components = components
     this.url = components.url
   }
@@ -209,13 +197,6 @@ export class NodeServer {
     const admin = readBootstrapAdmin(config)
     const bootstrapAdmin = admin === null ? null : new BootstrapAdmin(environment, admin)
     const network = await secureNetwork(environment, config)
-    const secured = {
-      ...options,
-      onMayRejoin,
-      environment: network?.environment ?? environment,
-      network,
-      bootstrapAdmin,
-    }
     // The data directory's disk limits apply only to the broker's partitions, so these settings follow the broker's metadata.
     const current = new CurrentSettings(config)
     const directory = await LogDirectory.open({
@@ -235,7 +216,22 @@ export class NodeServer {
     })
     try {
       if (rejoin !== undefined) await rejoinAsStandby(environment, directory, rejoin)
-      return new NodeServer(await assembleNodeComponents(secured, directory, secret, current), network)
+      const context: NodeContext = {
+        environment: network?.environment ?? environment,
+        config,
+        software: options.software,
+        nodeId: config.integers['node.id'],
+        incarnationId: randomId(environment.random),
+        secret,
+        isSecretGenerated: options.secret === null,
+        connectTimeoutMs: 2 * roundTripTimeoutMs(current),
+        directory,
+        network,
+        loopback: new MemoryNetwork(environment.clock),
+        bootstrapAdmin,
+        roles: { broker: null, controller: null },
+      }
+      return new NodeServer(context, await assembleNodeComponents(context, options, current, onMayRejoin))
     } catch (error) {
       network?.stop()
       await directory.close({ cleanBrokerEpoch: null })
@@ -272,22 +268,22 @@ export class NodeServer {
 
   /** The open data directory. Only tests of the broker need it. */
   get directory(): LogDirectory {
-    return this.#components.directory
+    return this.#context.directory
   }
 
   /** The broker role; null if the node has none. Only tests of the broker need it. */
   get broker(): BrokerNode | null {
-    return this.#components.broker
+    return this.#context.roles.broker
   }
 
   /** The controller role; null if the node has none. Only tests of the broker need it. */
   get controller(): ControllerNode | null {
-    return this.#components.controller
+    return this.#context.roles.controller
   }
 
   /** Whether the node is ready to serve requests, as GET /readyz reports it. Unlike that, it stays true while the broker is cut off. */
   get isReady(): boolean {
-    return this.#stopping === null && readiness(this.#components, this.#components.bootstrapAdmin).ready
+    return this.#stopping === null && readiness(this.#context).ready
   }
 
   /** Stops the roles in order, flushes everything and leaves the clean-shutdown marker. Safe to call twice. */
@@ -298,10 +294,12 @@ export class NodeServer {
 
   /** Runs every shutdown step even if one fails, and then throws the first error. */
   async #stop(): Promise<void> {
-    const { broker, controller, guard, peers, ports, directory, heapTuning, vitalsTasks } = this.#components
+    const { directory, network, roles } = this.#context
+    const { broker, controller } = roles
+    const { guard, peers, ports, heapTuning, vitalsTasks, traffic } = this.#components
     heapTuning?.cancel()
-    this.#components.traffic?.stop()
-    this.#network?.stop()
+    traffic?.stop()
+    network?.stop()
     const failures: unknown[] = []
     const attempt = async (step: () => Promise<unknown> | undefined): Promise<void> => {
       try {
@@ -340,7 +338,7 @@ function secretOrRandom({ config, secret, environment }: NodeServerOptions): Uin
   return randomBytes(environment.random, SECRET_BYTES)
 }
 
-function readiness({ broker, controller }: Roles, bootstrapAdmin: BootstrapAdmin | null): Readiness {
+function readiness({ roles: { broker, controller }, bootstrapAdmin }: NodeContext): Readiness {
   return computeReadiness({
     isStopping: broker?.isStopped === true,
     isBootstrapAdminPending: bootstrapAdmin?.isPending === true,
@@ -349,38 +347,23 @@ function readiness({ broker, controller }: Roles, bootstrapAdmin: BootstrapAdmin
   })
 }
 
-function newestImageOf({ broker, controller }: Roles): ClusterImage | null {
-  if (broker === null || controller === null) return (broker ?? controller)?.image ?? null
-  return broker.image.metadataOffset > controller.image.metadataOffset ? broker.image : controller.image
-}
-
 /**
  * Builds the node on its open data directory, in this order: what it has stored of its history, the guard and the router, the listeners,
  * the connections to its peers, the two roles, and their request handlers. Then it starts the roles.
  */
 // biome-ignore lint/complexity/noExcessiveLinesPerFunction: The order of construction reads best as one list.
 async function assembleNodeComponents(
-  options: OptionsWithSecuredNetwork,
-  directory: LogDirectory,
-  secret: Uint8Array,
+  context: NodeContext,
+  options: NodeServerOptions,
   current: CurrentSettings,
+  onMayRejoin: (rejoin: Rejoin) => void,
 ): Promise<NodeComponents> {
-  const { environment, config, software, bootstrapAdmin } = options
+  const { environment, config, nodeId, secret, directory, network, loopback } = context
   const { clock, log } = environment
-  const nodeId = config.integers['node.id']
-  const identity = { nodeId, incarnationId: randomId(environment.random) }
-  const connectTimeoutMs = 2 * roundTripTimeoutMs(new CurrentSettings(config))
-  const nodeHistory = new NodeHistory({
-    ...options,
-    ...identity,
-    directory,
-    timeoutMs: connectTimeoutMs,
-    configuredPeers: config.peers ?? [],
-    image: () => newestImageOf(roles),
-  })
+  const identity = { nodeId, incarnationId: context.incarnationId }
+  const nodeHistory = new NodeHistory(context, onMayRejoin)
   await nodeHistory.checkDirectory()
   const unlistedVoters = await nodeHistory.unlistedVoters()
-  const history = nodeHistory.gate
   const metadataCheckpoint = new MetadataCheckpoint(
     { ...environment, fileSystem: directory.fileSystem },
     directory.path,
@@ -395,7 +378,6 @@ async function assembleNodeComponents(
   )
   router.setQuotas(new NativeQuotas(guard.quotas))
   const authentication = new NativeAuthentication(guard, router)
-  const clusterId = (): string | null => directory.clusterId
   const accept = registerHandshake({
     ...environment,
     router,
@@ -403,49 +385,38 @@ async function assembleNodeComponents(
     ...identity,
     isBroker: config.roles.broker,
     isController: config.roles.controller,
-    software,
-    clusterId,
-    history,
+    software: context.software,
+    clusterId: () => directory.clusterId,
+    history: nodeHistory.gate,
     secret,
-    isSecretGenerated: options.secret === null,
+    isSecretGenerated: context.isSecretGenerated,
   })
-  const roles: Required<MetricsSource> = {
-    broker: null,
-    controller: null,
+  const roles: Required<MetricsSource> = Object.assign(context.roles, {
     guard,
     capacity: environment.listenerCapacity,
     traffic: null,
     diskSampler: null,
     vitals: null,
-  }
+  })
 
-  const loopback = new MemoryNetwork(clock)
-  const tlsFor: SecuredNetwork['tlsFor'] = (listener) => options.network?.tlsFor(listener) ?? {}
-  const kafka = new KafkaListeners({ ...options, tlsFor })
+  const kafka = new KafkaListeners({
+    ...options,
+    environment,
+    tlsFor: (listener) => network?.tlsFor(listener) ?? {},
+  })
   const own = { nodeId, listeners: [] as PlannedListener[] }
   const warnings = (): readonly string[] => [
-    ...(options.network?.warnings() ?? []),
+    ...(network?.warnings() ?? []),
     ...(roles.broker === null ? [] : missingListenerWarnings(roles.broker.image, own)),
   ]
-  const native = await listen(options, { roles, directory, accept, tlsFor, warnings })
+  const native = await listen(context, roles, accept, warnings)
   const onChannel = (channel: Channel): void => void accept(channel)
   const nativePorts = [...native, await loopback.listen({ host: 'self', port: 1, onChannel })]
   const { url } = native.find(({ isDefault }) => isDefault)!
-  if (options.secret !== null) warnOfGuessedUrls(log, native)
+  if (!context.isSecretGenerated) warnOfGuessedUrls(log, native)
 
   const voters = [...(config.peers ?? [{ nodeId, url }]), ...unlistedVoters]
-  const peers = new PeerConnections({
-    connectTimeoutMs,
-    environment,
-    router,
-    ...identity,
-    secret,
-    software,
-    clusterId,
-    history,
-    loopback: { transport: loopback, url: LOOPBACK_URL },
-    configuredUrl: (id) => voters.find((voter) => voter.nodeId === id)?.url ?? null,
-  })
+  const peers = new PeerConnections(context, router, voters, nodeHistory.gate)
   const connectPeer = (id: NodeId, url: string | null = null): Promise<Connection> => peers.connect(id, url)
   const tasks = new TaskScope(environment)
   const vitalsTasks = tasks.child()
@@ -471,24 +442,26 @@ async function assembleNodeComponents(
     // The controller has its own settings object, because each role applies the metadata log independently.
     const currentOfController = new CurrentSettings(config)
     const controller = config.roles.controller
-      ? new ControllerNode({
-          ...environment,
-          fileSystem: directory.fileSystem,
-          tasks: tasks.child(),
-          nodeId,
-          incarnationId: identity.incarnationId,
-          configuredVoters: voters.map((voter) => voter.nodeId),
-          url: addresses.url,
-          directory,
-          connectPeer,
-          settings: controllerSettings(currentOfController),
-          authorizer: config.rules,
-          beforeJoiningQuorum: (storedLog) => nodeHistory.askStandbys(storedLog),
-          callers: {
-            member: () => nodeHistory.gate.firstClusterMember,
-            areAwaited: mayBeKnownToCluster(options),
+      ? new ControllerNode(
+          {
+            ...environment,
+            fileSystem: directory.fileSystem,
+            tasks: tasks.child(),
+            nodeId,
+            incarnationId: identity.incarnationId,
+            configuredVoters: voters.map((voter) => voter.nodeId),
+            url: addresses.url,
+            directory,
+            connectPeer,
+            settings: controllerSettings(currentOfController),
+            authorizer: config.rules,
+            callers: {
+              member: () => nodeHistory.gate.firstClusterMember,
+              areAwaited: mayBeKnownToCluster(options),
+            },
           },
-        })
+          (storedLog) => nodeHistory.askStandbys(storedLog),
+        )
       : null
     // Register this listener first, so that settings are updated before the controller reacts to new metadata.
     controller?.onImage((image) => void currentOfController.onImage(image))
@@ -525,11 +498,11 @@ async function assembleNodeComponents(
     if (broker !== null) addNativeHandlers(authorizing, broker)
     addControllerRequests(authorizing, roles, authentication)
     authorizing.handle(describeCopy, perRequest(ACTIONS.readMetadataLog), async () => ({
-      body: await describeOwnCopy(nodeId, broker, controller, pointFile),
+      body: await describeOwnCopy(context, pointFile),
     }))
     router.handle(probeDisk, () => ({ body: vitals.onPeerAsks() }))
     kafka.serve(broker)
-    const traffic = broker && addStatsHandlers(authorizing, { ...options, directory, broker })
+    const traffic = broker && addStatsHandlers(authorizing, { ...context, broker })
     const diskSampler = broker && new DiskSampler(broker)
     Object.assign(roles, { traffic, diskSampler, vitals })
     addProblemSurvey(authorizing, {
@@ -537,12 +510,12 @@ async function assembleNodeComponents(
       nodeId,
       directory,
       voters,
-      tlsProblems: () => options.network?.problems() ?? [],
+      tlsProblems: () => network?.problems() ?? [],
       historyProblems: () => nodeHistory.problems,
       connectPeer,
     })
 
-    options.network?.start(guard.metadata)
+    network?.start(guard.metadata)
     await controller?.start()
     vitals.start()
     const startBrokerRole = (): void => {
@@ -550,7 +523,7 @@ async function assembleNodeComponents(
       diskSampler?.start()
       // Sample the traffic for the console only on a real network: no browser can reach one in memory.
       if (environment.frameListeners !== undefined) traffic?.start()
-      if (broker !== null) bootstrapAdmin?.start(broker)
+      if (broker !== null) context.bootstrapAdmin?.start(broker)
     }
     if (options.defersBrokerRole !== true) startBrokerRole()
     const heapTuning = environment.tuneHeap?.()
@@ -560,19 +533,7 @@ async function assembleNodeComponents(
       operatorToken: () => operatorToken(secret, clock.wallMs()),
       startBrokerRole,
     }
-    return {
-      directory,
-      inProcess,
-      ports,
-      native,
-      kafka,
-      peers,
-      ...roles,
-      url,
-      heapTuning,
-      vitalsTasks,
-      bootstrapAdmin,
-    }
+    return { inProcess, guard, ports, native, kafka, peers, url, heapTuning, vitalsTasks, traffic }
   } catch (error) {
     // The roles schedule their periodic tasks when they are constructed, and those timers would keep the process alive.
     tasks.cancel()
@@ -583,26 +544,20 @@ async function assembleNodeComponents(
 }
 
 function listen(
-  { environment, config, bootstrapAdmin }: OptionsWithSecuredNetwork,
-  parts: Pick<SecuredNetwork, 'tlsFor' | 'warnings'> & {
-    readonly roles: Required<MetricsSource>
-    readonly directory: LogDirectory
-    readonly accept: Acceptor
-  },
+  context: NodeContext,
+  roles: Required<MetricsSource>,
+  accept: Acceptor,
+  warnings: () => readonly string[],
 ): Promise<readonly NativeListener[]> {
-  const { roles, directory, accept, tlsFor, warnings } = parts
+  const { environment, config, nodeId, directory, network } = context
   const metrics = new MetricsEndpoint(roles)
-  const inSync = new InSyncLatch(config.integers['node.id'], { isNewDisk: directory.isNewDisk })
+  const inSync = new InSyncLatch(nodeId, { isNewDisk: directory.isNewDisk })
   roles.guard.metadata.onImage((image) => {
     if (directory.isNewDisk && inSync.hasCaughtUp(image, directory.lastBrokerEpoch)) directory.markCaughtUp()
   })
   const health = healthHandler({
-    identity: () => ({
-      nodeId: config.integers['node.id'],
-      clusterId: directory.clusterId,
-      runId: directory.runId,
-    }),
-    readiness: () => readiness(roles, bootstrapAdmin),
+    identity: () => ({ nodeId, clusterId: directory.clusterId, runId: directory.runId }),
+    readiness: () => readiness(context),
     outOfSyncReason: () => inSync.outOfSyncReason(roles),
     metrics: metricsWithAccessControl(roles.guard, config, () => metrics.scrape()),
     warnings,
@@ -614,17 +569,13 @@ function listen(
   const hasConsole = config.roles.broker && config.texts['console.enable'] === 'true'
   const httpHandler = hasConsole ? withConsole(health) : health
   const allowedOrigins = parseOrigins(config.texts['allowed.origins'] ?? '')
-  return openNativeListeners({
-    config,
-    factory: environment.listeners,
-    consoleBrokers: hasConsole ? () => roles.broker?.image.brokers.values() ?? [] : null,
-    optionsFor: (listener) => ({
-      allowedOrigins,
-      httpHandler,
-      ...tlsFor(listener),
-      onChannel: (channel) => void accept(channel, listener.name),
-    }),
-  })
+  const consoleBrokers = hasConsole ? () => roles.broker?.image.brokers.values() ?? [] : null
+  return openNativeListeners(config, environment.listeners, consoleBrokers, (listener) => ({
+    allowedOrigins,
+    httpHandler,
+    ...network?.tlsFor(listener),
+    onChannel: (channel) => void accept(channel, listener.name),
+  }))
 }
 
 /**

@@ -7,30 +7,18 @@ import type { Router } from '../io/net/router.ts'
 import { StuckConnectionReplacer } from '../io/net/stuck-connection-replacer.ts'
 import type { Channel, Transport } from '../io/net/transport.ts'
 import { VltavaError } from '../model/errors.ts'
-import type { ClusterId, NodeId } from '../model/ids.ts'
-import type { Environment } from './node-environment.ts'
+import type { NodeId } from '../model/ids.ts'
+import type { NodeAddress } from '../model/recovery.ts'
+import { LOOPBACK_URL, type NodeContext } from './node-context.ts'
 
 type Dial = (signal: AbortSignal) => Promise<Connection>
 
-interface PeerConnectionsOptions {
-  readonly environment: Environment
-  readonly router: Router
-  readonly nodeId: NodeId
-  readonly incarnationId: string
-  readonly secret: Uint8Array
-  readonly connectTimeoutMs: number
-  readonly software: string
-  readonly clusterId: () => ClusterId | null
-  /** Compares forced recoveries in the handshake, so that nodes with different histories of the metadata do not connect. */
-  readonly history?: HistoryGate
-  /** An in-memory transport through which a combined node reaches its own controller. */
-  readonly loopback: { readonly transport: Transport; readonly url: string }
-  readonly configuredUrl: (nodeId: NodeId) => string | null
-}
-
 /** Keeps one shared, authenticated connection to each other node, opened on first use. Also relays connections between nodes. */
 export class PeerConnections {
-  readonly #options: PeerConnectionsOptions
+  readonly #context: NodeContext
+  readonly #router: Router
+  readonly #configuredAddresses: readonly NodeAddress[]
+  readonly #history: HistoryGate | undefined
   readonly #connections = new Map<NodeId, Connection>()
   readonly #pendingDials = new Map<NodeId, Promise<Connection>>()
   readonly #dialFailureLog: PeerFailureLog
@@ -41,11 +29,20 @@ export class PeerConnections {
   readonly #relays: Relays
   readonly #urlByConnection = new WeakMap<Connection, string>()
 
-  constructor(options: PeerConnectionsOptions) {
-    this.#options = options
-    this.#dialFailureLog = new PeerFailureLog(options.environment.log)
-    this.#stuckConnectionReplacer = new StuckConnectionReplacer(options.environment)
-    const { environment, router } = options
+  /** @param history compares forced recoveries in the handshake, so that nodes with different histories of the metadata do not connect */
+  constructor(
+    context: NodeContext,
+    router: Router,
+    configuredAddresses: readonly NodeAddress[],
+    history?: HistoryGate,
+  ) {
+    const { environment } = context
+    this.#context = context
+    this.#router = router
+    this.#configuredAddresses = configuredAddresses
+    this.#history = history
+    this.#dialFailureLog = new PeerFailureLog(environment.log)
+    this.#stuckConnectionReplacer = new StuckConnectionReplacer(environment)
     this.#relays = new Relays({
       clock: environment.clock,
       router,
@@ -76,7 +73,7 @@ export class PeerConnections {
   /** Opens a connection that is relayed through another, already connected node. It is not shared; the caller closes it. */
   async connectVia(nodeId: NodeId, viaNodeId: NodeId): Promise<Connection> {
     const carrier = this.#connections.get(viaNodeId)
-    if (carrier === undefined || [nodeId, viaNodeId].includes(this.#options.nodeId))
+    if (carrier === undefined || [nodeId, viaNodeId].includes(this.#context.nodeId))
       throw new VltavaError('CONNECTION_FAILED', `Node ${viaNodeId} cannot relay to node ${nodeId}.`)
     const transport = this.#relays.transportTo(nodeId, carrier)
     const url = `node ${nodeId} through node ${viaNodeId}`
@@ -92,13 +89,14 @@ export class PeerConnections {
   }
 
   async #dial(nodeId: NodeId, advertisedUrl: string | null, signal: AbortSignal): Promise<Connection> {
-    const { environment, nodeId: ownId, loopback } = this.#options
+    const { environment, nodeId: ownId, loopback } = this.#context
     const isSelf = nodeId === ownId
     // Prefer the configured address: the advertised one may suit only clients (a proxy, another network).
-    const url = isSelf ? loopback.url : (this.#options.configuredUrl(nodeId) ?? advertisedUrl)
+    const configured = this.#configuredAddresses.find((address) => address.nodeId === nodeId)
+    const url = isSelf ? LOOPBACK_URL : (configured?.url ?? advertisedUrl)
     if (url === null)
       throw new VltavaError('CONNECTION_FAILED', `The address of node ${nodeId} is not known yet.`)
-    const transport = isSelf ? loopback.transport : environment.transport
+    const transport = isSelf ? loopback : environment.transport
     const connection = await this.#handshake(nodeId, transport, url, signal).catch((error: unknown) => {
       this.#dialFailureLog.onHandshakeFailed(nodeId, error, { peerId: nodeId, url })
       throw error
@@ -114,19 +112,19 @@ export class PeerConnections {
     url: string,
     signal: AbortSignal,
   ): Promise<Connection> {
-    const { environment, router, nodeId, incarnationId, secret, software, history } = this.#options
+    const { environment, directory, nodeId, incarnationId, secret, software } = this.#context
     const { clock, random, log, mac } = environment
     const { connection } = await openConnection({
       transport,
       url,
       signal,
-      router,
+      router: this.#router,
       clock,
       log,
       software,
-      clusterId: this.#options.clusterId(),
-      asPeer: { nodeId, incarnationId, expectedNodeId, secret, mac, random, history },
-      timeoutMs: this.#options.connectTimeoutMs,
+      clusterId: directory.clusterId,
+      asPeer: { nodeId, incarnationId, expectedNodeId, secret, mac, random, history: this.#history },
+      timeoutMs: this.#context.connectTimeoutMs,
     })
     return connection
   }
@@ -141,11 +139,11 @@ export class PeerConnections {
     if (open === undefined || url === undefined)
       throw new VltavaError(
         'CONNECTION_FAILED',
-        `Node ${this.#options.nodeId} has no link to node ${nodeId}.`,
+        `Node ${this.#context.nodeId} has no link to node ${nodeId}.`,
       )
     const { signal } = this.#closeAbortController
-    return await this.#options.environment.transport.connect(url, {
-      timeoutMs: this.#options.connectTimeoutMs,
+    return await this.#context.environment.transport.connect(url, {
+      timeoutMs: this.#context.connectTimeoutMs,
       isPeer: true,
       signal,
     })

@@ -4,11 +4,13 @@ import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { silentLog } from '../../src/base/log.ts'
 import { restrictDirectoryIfUsersExist } from '../../src/controller/access-handlers.ts'
+import { EMPTY_IMAGE } from '../../src/core/metadata/cluster-image.ts'
 import { alterUser } from '../../src/formats/protocol/security.ts'
 import { MemoryFileSystem } from '../../src/io/storage/files/memory-file-system.ts'
 import { createNodeEnvironment } from '../../src/server/node-environment.ts'
 import { userChange } from '../core/metadata/security/fixtures.ts'
 import { Nodes } from '../kafka/nodes.ts'
+import { contextWith } from './context-fixture.ts'
 
 describe('the directory of the metadata', () => {
   // Windows has no modes for owner, group and others.
@@ -32,10 +34,13 @@ describe('the directory of the metadata', () => {
   it('no user -> untouched; a mount without modes -> one warning', async () => {
     const [makePrivate, warn] = [vi.fn(() => Promise.reject(new Error('EPERM'))), vi.fn()]
     const fileSystem = Object.assign(new MemoryFileSystem(), { makePrivate })
-    const follow = restrictDirectoryIfUsersExist({ fileSystem, log: { ...silentLog, warn } }, '/metadata')
-    follow({ users: new Map() })
+    const follow = restrictDirectoryIfUsersExist(
+      contextWith({ fileSystem, log: { ...silentLog, warn } }),
+      '/metadata',
+    )
+    follow({ ...EMPTY_IMAGE, users: new Map() })
     expect(makePrivate).not.toHaveBeenCalled()
-    for (const name of ['a', 'b']) follow({ users: new Map([[name, userChange(name)]]) })
+    for (const name of ['a', 'b']) follow({ ...EMPTY_IMAGE, users: new Map([[name, userChange(name)]]) })
     await Promise.resolve()
     expect(warn.mock.calls).toMatchObject([['metadata-not-private', { path: '/metadata' }]])
   })

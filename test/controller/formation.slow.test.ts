@@ -1,7 +1,8 @@
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts'
-import { ClusterFormation, type FormationContext } from '../../src/controller/formation.ts'
+import type { ControllerContext } from '../../src/controller/controller-context.ts'
+import { ClusterFormation } from '../../src/controller/formation.ts'
 import type { HardStateFile } from '../../src/controller/raft-log-store.ts'
 import { quorumProbe } from '../../src/formats/protocol/peer/quorum.ts'
 import type { Connection } from '../../src/io/net/connection.ts'
@@ -348,7 +349,7 @@ function formationBeside(
     },
   }
   const formation = new ClusterFormation(
-    context as unknown as FormationContext,
+    context as unknown as ControllerContext,
     { createIfAbsent: async () => {} } as HardStateFile,
   )
   return { formation, log, clock }

@@ -12,13 +12,14 @@ import {
   withFencing,
   withTopic,
 } from '../core/metadata/cluster-fixture.ts'
+import { contextWith } from './context-fixture.ts'
 
 describe('LeaderBalancer: now and then', () => {
   it('checks after each interval, and no more once it is stopped', () => {
     const clock = new ManualClock()
     let checks = 0
-    const options = { clock, settings: { balanceIntervalMs: 1_000 }, balance: () => checks++ }
-    const balancer = new LeaderBalancer(options, EMPTY_IMAGE)
+    const context = contextWith({ clock, settings: { balanceIntervalMs: 1_000 } })
+    const balancer = new LeaderBalancer(context, EMPTY_IMAGE, () => checks++)
     clock.advance(999)
     expect(checks).toBe(0)
     clock.advance(1)
@@ -33,8 +34,8 @@ describe('LeaderBalancer: now and then', () => {
     const clock = new ManualClock()
     let checks = 0
     const settings = { balanceIntervalMs: 1_000 }
-    const options = { clock, settings, balance: () => checks++ }
-    const balancer = new LeaderBalancer(options, EMPTY_IMAGE)
+    const context = contextWith({ clock, settings })
+    const balancer = new LeaderBalancer(context, EMPTY_IMAGE, () => checks++)
     const settingsChanged = (): void => balancer.onImage(EMPTY_IMAGE)
     clock.advance(900)
     settingsChanged()
@@ -80,7 +81,7 @@ describe('LeaderBalancer: after brokers came back', () => {
       balancer.onImage(image)
     }
     const settings = { balanceIntervalMs: intervalMs }
-    const balancer = new LeaderBalancer({ clock, settings, balance }, image)
+    const balancer = new LeaderBalancer(contextWith({ clock, settings }), image, balance)
     const show = (change: (image: ClusterImage) => ClusterImage): void => {
       image = change(image)
       balancer.onImage(image)

@@ -1,5 +1,5 @@
 import { seededRandom } from '../../src/base/random.ts'
-import { SnapshotFiles } from '../../src/controller/metadata-snapshots.ts'
+import type { SnapshotFiles } from '../../src/controller/metadata-snapshots.ts'
 import type { PersistedState } from '../../src/controller/raft-driver.ts'
 import { HardStateFile, RaftLogStore, type StoredLog } from '../../src/controller/raft-log-store.ts'
 import type { Entry } from '../../src/core/raft/messages.ts'
@@ -61,10 +61,15 @@ export async function opened(
   await makeDurableDirectory(fileSystem, METADATA)
   const hardState = new HardStateFile(environment, METADATA)
   await hardState.createIfAbsent()
-  const snapshots = new SnapshotFiles({ ...environment, path: METADATA })
-  const store = new RaftLogStore({ environment, directory, hardState, snapshots, segmentBytes })
+  const store = new RaftLogStore(environment, directory, hardState, segmentBytes)
   const stored = await store.open()
-  return { store, snapshots, log, stored, close: () => directory.close({ cleanBrokerEpoch: null }) }
+  return {
+    store,
+    snapshots: store.snapshots,
+    log,
+    stored,
+    close: () => directory.close({ cleanBrokerEpoch: null }),
+  }
 }
 
 export async function found(fileSystem: MemoryFileSystem): Promise<string> {

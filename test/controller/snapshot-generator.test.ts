@@ -8,6 +8,7 @@ import { ManualClock } from '../../src/testing/process/manual-clock.ts'
 import { MemoryProcess } from '../../src/testing/process/memory-process.ts'
 import { RecordingLog } from '../../src/testing/process/recording-log.ts'
 import { cpu } from '../formats/record/batches.ts'
+import { contextWith } from './context-fixture.ts'
 
 describe('snapshot maker', () => {
   it.each(['descriptorsMax', 'capacityBytes'] as const)(
@@ -19,16 +20,11 @@ describe('snapshot maker', () => {
       const process = new MemoryProcess()
       const clock = new ManualClock()
       const made: Snapshot[] = []
-      const maker = new SnapshotGenerator({
-        clock,
-        cpu,
-        log,
-        tasks: new TaskScope({ clock, process }),
-        files: new SnapshotFiles({ fileSystem, cpu, log, path: '/metadata' }),
-        bytesBetweenSnapshots: 1,
-        snapshotIntervalMs: 0,
-        onWritten: (snapshot) => made.push(snapshot),
-      })
+      const tasks = new TaskScope({ clock, process })
+      const settings = { bytesBetweenSnapshots: 1, snapshotIntervalMs: 0 }
+      const context = contextWith({ clock, cpu, log, fileSystem, tasks, settings })
+      const files = new SnapshotFiles(context, '/metadata')
+      const maker = new SnapshotGenerator(context, files, (snapshot) => made.push(snapshot))
       const commit = async (): Promise<void> => {
         maker.maybeSnapshot([{ index: 1, term: 1, data: null }], { image: EMPTY_IMAGE, term: 1 })
         for (let i = 0; i < 100; i++) await Promise.resolve()

@@ -7,7 +7,7 @@ import { MemoryNetwork } from '../../src/io/net/memory-transport.ts'
 import { openConnection } from '../../src/io/net/open-connection.ts'
 import { toVltavaError } from '../../src/model/errors.ts'
 import { RELAYS_PER_CONNECTION_MAX } from '../../src/model/limits.ts'
-import type { Environment } from '../../src/server/node-environment.ts'
+import type { NodeContext } from '../../src/server/node-context.ts'
 import { PeerConnections } from '../../src/server/peer-connections.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
 import { settle } from '../io/net/settle.ts'
@@ -23,18 +23,19 @@ async function threeNodes() {
     await transport.listen({ host: `node-${nodeId}`, port: 7101, onChannel: node.onChannel })
     const secret = SECRET.slice()
     const environment = { clock, transport, mac, log: node.log, random: seededRandom(nodeId) }
-    const peers = new PeerConnections({
+    const context = {
       connectTimeoutMs: 2_000,
-      environment: environment as unknown as Environment,
-      router: node.router,
+      environment,
       nodeId,
       incarnationId: incarnationOf(nodeId),
       secret,
       software: 'test',
-      clusterId: () => CLUSTER,
-      loopback: { transport, url: urlOf(nodeId) },
-      configuredUrl: urlOf,
-    })
+      directory: { clusterId: CLUSTER },
+      loopback: new MemoryNetwork(clock),
+    }
+    await context.loopback.listen({ host: 'self', port: 1, onChannel: node.onChannel })
+    const addresses = [1, 2, 3].map((id) => ({ nodeId: id, url: urlOf(id) }))
+    const peers = new PeerConnections(context as unknown as NodeContext, node.router, addresses)
     return { ...node, peers, secret }
   }
   const done = async <T>(work: Promise<T>): Promise<T> => {

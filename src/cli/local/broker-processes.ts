@@ -2,9 +2,9 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, existsSync, fstatSync, openSync, readFileSync, readSync } from 'node:fs'
 import { join } from 'node:path'
+import { readProcessIdentity } from '../../io/platform/node/node-process.ts'
 import { parseLockOwner } from '../../io/storage/directory/lock-owner.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { processIdentity } from '../../server/node-environment.ts'
 import { packageFile } from '../../server/package-files.ts'
 import {
   type BrokerProcess,
@@ -44,7 +44,7 @@ export class BrokerProcesses {
     if (child.pid === undefined)
       throw new VltavaError('INVALID_ARGUMENT', `${nameOf(node, 'Node')} could not be started.`)
     child.unref()
-    const broker = { ...processIdentity(child.pid), launchId }
+    const broker = { ...readProcessIdentity(child.pid), launchId }
     if (IS_WINDOWS) child.once('exit', holdLaunchPipe(broker, 'launcher'))
     this.#children.set(broker, child)
     return broker

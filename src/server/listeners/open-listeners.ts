@@ -34,20 +34,17 @@ import {
 /** An open listener. Its `port` is the one that it is bound to. */
 export interface NativeListener extends PlannedListener, AdvertisedUrl, Pick<Listener, 'close'> {}
 
-interface NativeListenerOptions {
-  readonly config: ListenerConfig
-  readonly factory: ListenerFactory
-  /** The brokers whose consoles may connect; null if the console is off. */
-  readonly consoleBrokers: (() => Iterable<BrokerAddresses>) | null
-  /** The handlers, the allowed origins and TLS. */
-  readonly optionsFor: (listener: PlannedListener) => Omit<ListenOptions, 'host' | 'port'>
-}
-
-/** Opens all native listeners, or none. Throws INVALID_ARGUMENT if a port is in use. */
+/**
+ * Opens all native listeners, or none. Throws INVALID_ARGUMENT if a port is in use.
+ * @param consoleBrokers the brokers whose consoles may connect; null if the console is off
+ * @param optionsFor gives the handlers, the allowed origins and TLS
+ */
 export async function openNativeListeners(
-  options: NativeListenerOptions,
+  config: ListenerConfig,
+  factory: ListenerFactory,
+  consoleBrokers: (() => Iterable<BrokerAddresses>) | null,
+  optionsFor: (listener: PlannedListener) => Omit<ListenOptions, 'host' | 'port'>,
 ): Promise<readonly NativeListener[]> {
-  const { config, factory, consoleBrokers, optionsFor } = options
   const open: NativeListener[] = []
   for (const planned of planListeners(config, 'native')) {
     const { host, port } = planned

@@ -10,8 +10,8 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     item: 'RAFT-01',
     edit: {
       file: 'src/controller/raft-log-store.ts',
-      text: 'await this.#options.hardState.write(hardState)',
-      replacement: 'await this.#options.hardState.write({ ...hardState, votedFor: null })',
+      text: 'await this.#hardStateFile.write(hardState)',
+      replacement: 'await this.#hardStateFile.write({ ...hardState, votedFor: null })',
     },
     killer: {
       kind: 'tests',
@@ -27,9 +27,9 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     item: 'RAFT-01, RAFT-02',
     edit: {
       file: 'src/controller/raft-log-store.ts',
-      text: 'if (hardState !== null) await this.#options.hardState.write(hardState)',
+      text: 'if (hardState !== null) await this.#hardStateFile.write(hardState)',
       replacement:
-        'if (hardState === null && entries.length < 0) await this.#options.hardState.write(hardState!)',
+        'if (hardState === null && entries.length < 0) await this.#hardStateFile.write(hardState!)',
     },
     killer: { kind: 'simulation', expected: /JEP-4: .*was the vote lost/ },
   },
