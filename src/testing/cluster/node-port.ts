@@ -6,16 +6,10 @@ import { TcpListenerFactory } from '../../io/net/node/frame-listener.ts'
 import type { Channel, Listener, ListenerFactory, ListenOptions } from '../../io/net/transport.ts'
 import { toVltavaError } from '../../model/errors.ts'
 
+export const HOST = '127.0.0.1'
 /** A dead node's port can be busy briefly, because the OS may assign it to an outgoing connection. */
 const REOPEN_TIMEOUT_MS = 5_000
 const REOPEN_RETRY_DELAY_MS = 20
-
-interface NodePortOptions {
-  readonly clock: Clock
-  readonly listeners: ListenerFactory
-  readonly host: string
-  readonly allowedOrigins: readonly string[]
-}
 
 /**
  * A node's TCP port, stable across restarts. It is opened before the node first starts, because every node needs the ports of the
@@ -23,36 +17,40 @@ interface NodePortOptions {
  */
 export class NodePort implements ListenerFactory {
   readonly port: number
-  readonly #options: NodePortOptions
+  readonly #clock: Clock
+  readonly #listeners: ListenerFactory
   readonly #queue: AcceptQueue
   /** null once the node has taken the listener over. */
   #reservedListener: Listener | null
 
-  private constructor(options: NodePortOptions, listener: Listener, queue: AcceptQueue) {
-    this.#options = options
+  private constructor(clock: Clock, listeners: ListenerFactory, listener: Listener, queue: AcceptQueue) {
+    this.#clock = clock
+    this.#listeners = listeners
     this.#queue = queue
     this.#reservedListener = listener
     this.port = listener.port
   }
 
-  static async reserve(options: NodePortOptions): Promise<NodePort> {
+  static async reserve(
+    clock: Clock,
+    listeners: ListenerFactory,
+    allowedOrigins: readonly string[],
+  ): Promise<NodePort> {
     const queue = new AcceptQueue()
-    const { host, allowedOrigins } = options
-    const listener = await options.listeners.listen({
-      host,
+    const listener = await listeners.listen({
+      host: HOST,
       port: 0,
       allowedOrigins,
       consoleOrigins: () => queue.nodeListenOptions?.consoleOrigins?.() ?? [],
       onChannel: (channel) => queue.accept(channel),
       httpHandler: (request) => queue.nodeListenOptions?.httpHandler?.(request) ?? null,
     })
-    return new NodePort(options, listener, queue)
+    return new NodePort(clock, listeners, listener, queue)
   }
 
   async listen(options: ListenOptions): Promise<Listener> {
     const reserved = this.#reservedListener
-    if (reserved === null)
-      return await listenWithRetry(this.#options.clock, () => this.#options.listeners.listen(options))
+    if (reserved === null) return await listenWithRetry(this.#clock, () => this.#listeners.listen(options))
     this.#reservedListener = null
     this.#queue.handOverToNode(options)
     return reserved

@@ -40,7 +40,7 @@ import { ClusterTime } from '../time/cluster-time.ts'
 import { type AdvanceTimeOptions, TimeAdvancer, type WhenIdleOptions } from '../time/time-advancer.ts'
 import { ClusterNode } from './cluster-node.ts'
 import { nodeName } from './node-lifecycle.ts'
-import { KafkaPort, NodePort } from './node-port.ts'
+import { HOST, KafkaPort, NodePort } from './node-port.ts'
 import { DirectoryStorage, MemoryStorage } from './node-storage.ts'
 import { PartitionableNetwork } from './partitionable-network.ts'
 import { createMistakeLog, createTestClient, operatorAuth, type TestClientOptions } from './test-client.ts'
@@ -128,7 +128,6 @@ const READY_TIMEOUT_MS = 30_000
 /** Covers the failover from a broker that is cut off. */
 const IDLE_TIMEOUT_MS = 15_000
 const SECRET_BYTES = 32
-const HOST = '127.0.0.1'
 /** The port of every node on the in-memory network. */
 const MEMORY_NETWORK_PORT = 1
 /** How long `stop` lets clients flush. It is short because those records will never be read. */
@@ -522,7 +521,7 @@ async function createResources(config: TestClusterConfig): Promise<ClusterResour
   const allowedOrigins = parseOrigins(String(config.settings?.['allowed.origins'] ?? ''))
   const ports = await Promise.all(
     Array.from({ length: config.sockets ? nodeCount(config) : 0 }, () =>
-      NodePort.reserve({ clock, listeners, host: HOST, allowedOrigins }),
+      NodePort.reserve(clock, listeners, allowedOrigins),
     ),
   )
   const directory =

@@ -21,6 +21,7 @@ interface ChannelPairOptions {
   readonly acceptor: NetworkProcess
   /** The host:port that the connecting side used. */
   readonly address: string
+  /** Called when opening has succeeded or failed. */
   readonly onDialerOpened: (channel: SimulatedChannel) => void
   readonly onAcceptedChannelClosed: (channel: SimulatedChannel) => void
   readonly onBothEndsClosed: (pair: ChannelPair) => void
@@ -36,24 +37,13 @@ export class ChannelPair {
 
   constructor(context: NetworkContext, options: ChannelPairOptions) {
     this.#options = options
-    const { connectionNumber, dialer, acceptor } = options
-    this.dialerChannel = new SimulatedChannel({
-      context,
-      process: dialer,
-      remoteAddress: options.address,
-      state: 'opening',
-      onOpened: options.onDialerOpened,
-      onClosed: () => this.#notifyIfBothEndsClosed(),
-    })
-    this.acceptedChannel = new SimulatedChannel({
-      context,
-      process: acceptor,
-      remoteAddress: dialer.name,
-      state: 'open',
-      onClosed: (channel) => {
-        options.onAcceptedChannelClosed(channel)
-        this.#notifyIfBothEndsClosed()
-      },
+    const { connectionNumber } = options
+    this.dialerChannel = new SimulatedChannel(context, options, 'dialer', () =>
+      this.#notifyIfBothEndsClosed(),
+    )
+    this.acceptedChannel = new SimulatedChannel(context, options, 'acceptor', (channel) => {
+      options.onAcceptedChannelClosed(channel)
+      this.#notifyIfBothEndsClosed()
     })
     this.#forwardPipe = new Pipe(context, this.dialerChannel, this.acceptedChannel, connectionNumber)
     this.#backwardPipe = new Pipe(context, this.acceptedChannel, this.dialerChannel, connectionNumber)
@@ -101,18 +91,6 @@ export class ChannelPair {
   }
 }
 
-interface SimulatedChannelOptions {
-  readonly context: NetworkContext
-  readonly process: NetworkProcess
-  readonly remoteAddress: string
-  /** The connecting end starts as `opening`, and opens when the handshake response arrives. */
-  readonly state: 'opening' | 'open'
-  /** Called when opening has succeeded or failed. */
-  readonly onOpened?: (channel: SimulatedChannel) => void
-  /** Called once this end is closed and its process, if alive, has been notified. */
-  readonly onClosed: (channel: SimulatedChannel) => void
-}
-
 /** Sees the traffic of one end of a connection, at the moment when its process sends or gets it. */
 export interface ChannelTap {
   onReceived(message: Uint8Array): void
@@ -148,13 +126,23 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
   #bytesRead = 0
   #receivedPongCount = 0
 
-  constructor(options: SimulatedChannelOptions) {
-    this.#context = options.context
-    this.process = options.process
-    this.remoteAddress = options.remoteAddress
-    this.#state = options.state
-    this.#onOpened = options.onOpened
-    this.#onClosed = options.onClosed
+  /**
+   * The dialer's end starts as `opening`, and opens when the handshake response arrives.
+   * @param onClosed called once this end is closed and its process, if alive, has been notified
+   */
+  constructor(
+    context: NetworkContext,
+    pair: ChannelPairOptions,
+    end: 'dialer' | 'acceptor',
+    onClosed: (channel: SimulatedChannel) => void,
+  ) {
+    const isDialer = end === 'dialer'
+    this.#context = context
+    this.process = pair[end]
+    this.remoteAddress = isDialer ? pair.address : pair.dialer.name
+    this.#state = isDialer ? 'opening' : 'open'
+    this.#onOpened = isDialer ? pair.onDialerOpened : undefined
+    this.#onClosed = onClosed
   }
 
   attach(outgoing: Pipe, incoming: Pipe): void {

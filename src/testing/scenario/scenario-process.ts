@@ -42,11 +42,12 @@ export interface ProcessOptions {
   readonly onError?: 'fail' | 'restart'
 }
 
-interface ScenarioProcessDependencies {
+/** What the parts of one running scenario share. */
+export interface ScenarioContext {
+  readonly seed: number
   readonly environment: SimulationEnvironment
-  readonly name: string
-  readonly main: ProcessMain
-  readonly onError: 'fail' | 'restart'
+  readonly processes: ScenarioProcess[]
+  readonly endFaults: () => void
   readonly onFailure: (what: string, cause: unknown) => void
 }
 
@@ -59,14 +60,18 @@ interface ProcessRun {
 export class ScenarioProcess {
   /** The name that was passed to `sim.process()`. */
   readonly name: string
-  readonly #dependencies: ScenarioProcessDependencies
+  readonly #context: ScenarioContext
+  readonly #main: ProcessMain
+  readonly #onError: 'fail' | 'restart'
   #startCount = 0
   #currentRun: ProcessRun | null = null
   #isFinished = false
 
-  constructor(dependencies: ScenarioProcessDependencies) {
-    this.#dependencies = dependencies
-    this.name = dependencies.name
+  constructor(context: ScenarioContext, name: string, main: ProcessMain, onError: 'fail' | 'restart') {
+    this.name = name
+    this.#context = context
+    this.#main = main
+    this.#onError = onError
   }
 
   /** Whether the process is running now. */
@@ -104,14 +109,15 @@ export class ScenarioProcess {
   }
 
   #start(): void {
-    const { environment, name, main } = this.#dependencies
+    const { environment } = this.#context
+    const main = this.#main
     const run: ProcessRun = {
       runNumber: ++this.#startCount,
       clock: new SimulatedClock({ kernel: environment.kernel }),
     }
     this.#currentRun = run
-    environment.log(`${name} starts run ${run.runNumber}`)
-    const process = this.#createContext(run)
+    environment.log(`${this.name} starts run ${run.runNumber}`)
+    const process = this.#createProcess(run)
     // Run `main` from a timer of the process's clock, so that halting that clock stops all of its code.
     run.clock.setTimer(0, () => {
       const ended = (async () => main(process))()
@@ -122,8 +128,9 @@ export class ScenarioProcess {
     })
   }
 
-  #createContext(run: ProcessRun): SimulationProcess {
-    const { environment, name } = this.#dependencies
+  #createProcess(run: ProcessRun): SimulationProcess {
+    const { name } = this
+    const { environment } = this.#context
     const clock = withSleep(environment.time?.clockFor(run.clock) ?? run.clock)
     return {
       name,
@@ -146,9 +153,9 @@ export class ScenarioProcess {
 
   #onMainFailed(run: ProcessRun, error: unknown): void {
     if (this.#currentRun !== run) return
-    const { environment, onError, onFailure } = this.#dependencies
+    const { environment, onFailure } = this.#context
     this.#terminate(`fails: ${String(error)}`)
-    if (onError === 'fail') {
+    if (this.#onError === 'fail') {
       onFailure(`process ${this.name} threw ${String(error)}`, error)
       return
     }
@@ -159,11 +166,11 @@ export class ScenarioProcess {
   }
 
   #terminate(how: string): void {
-    const { environment, name } = this.#dependencies
-    environment.log(`${name} ${how}`)
+    const { environment } = this.#context
+    environment.log(`${this.name} ${how}`)
     this.#currentRun!.clock.halt()
     this.#currentRun = null
-    environment.network.onProcessKilled(name)
+    environment.network.onProcessKilled(this.name)
   }
 }
 

@@ -15,6 +15,7 @@ import { type AdvanceTimeOptions, TimeAdvancer, type WhenIdleOptions } from '../
 import {
   type ProcessMain,
   type ProcessOptions,
+  type ScenarioContext,
   ScenarioProcess,
   type SimulationClock,
   withSleep,
@@ -26,14 +27,6 @@ const QUIESCE_POLL_MS = 100
 /** How long to wait for the cluster to recover; covers its longest timeouts. */
 const QUIESCE_TIMEOUT_MS = 180_000
 const PROCESS_NAME_PATTERN = /^[a-z][a-z0-9-]{0,40}$/
-
-interface SimulationDependencies {
-  readonly seed: number
-  readonly environment: SimulationEnvironment
-  readonly processes: ScenarioProcess[]
-  readonly endFaults: () => void
-  readonly onFailure: (what: string, cause: unknown) => void
-}
 
 /** The options of `sim.until()`. */
 export interface UntilOptions {
@@ -70,23 +63,20 @@ export class Simulation {
   readonly random: Random
   /** Injects broker and network faults manually. */
   readonly cluster: ScenarioCluster
-  readonly #dependencies: SimulationDependencies
+  readonly #context: ScenarioContext
   readonly #environment: SimulationEnvironment
   readonly #clock: SimulatedClock
 
   /** Internal; use `simulate()`. */
-  constructor(dependencies: SimulationDependencies) {
-    const { seed, environment, processes } = dependencies
+  constructor(context: ScenarioContext) {
+    const { seed, environment } = context
     this.seed = seed
-    this.#dependencies = dependencies
+    this.#context = context
     this.#environment = environment
     this.#clock = new SimulatedClock({ kernel: environment.kernel })
     this.clock = withSleep(environment.time?.clockFor(this.#clock) ?? this.#clock)
     this.random = environment.randomStreams.stream('scenario')
-    this.cluster = new ScenarioCluster({
-      environment,
-      processNames: () => processes.map(({ name }) => name),
-    })
+    this.cluster = new ScenarioCluster(context)
   }
 
   /**
@@ -118,7 +108,7 @@ export class Simulation {
         `process: the name must be ${allowed}; got ${JSON.stringify(name)}.`,
       )
     }
-    const { environment, processes, onFailure } = this.#dependencies
+    const { processes } = this.#context
     if (processes.some((other) => other.name === name)) {
       throw new VltavaError('INVALID_ARGUMENT', `process: there is a process "${name}" already.`)
     }
@@ -131,7 +121,7 @@ export class Simulation {
         `process: onError must be "fail" or "restart", got ${String(onError)}.`,
       )
     }
-    const process = new ScenarioProcess({ environment, name, main, onError, onFailure })
+    const process = new ScenarioProcess(this.#context, name, main, onError)
     processes.push(process)
     process.restart()
     return process
@@ -165,8 +155,8 @@ export class Simulation {
   async quiesce(): Promise<void> {
     const { cluster } = this.#environment
     this.#environment.log('all faults are over')
-    this.#dependencies.endFaults()
-    for (const process of this.#dependencies.processes)
+    this.#context.endFaults()
+    for (const process of this.#context.processes)
       if (!process.isRunning && !process.isFinished) process.restart()
     const deadlineMs = this.clock.monotonicMs() + QUIESCE_TIMEOUT_MS
     for (;;) {
@@ -186,20 +176,15 @@ const SCENARIO_HOST = 'scenario'
 /** Virtual time; it covers the longest faults and timeouts. */
 const IDLE_TIMEOUT_MS = 180_000
 
-interface ScenarioClusterOptions {
-  readonly environment: SimulationEnvironment
-  readonly processNames: () => readonly string[]
-}
-
 /** Manual fault injection for a scenario (`sim.cluster`). Random faults continue as well, unless `faults` is `[]`. */
 export class ScenarioCluster {
   readonly #environment: SimulationEnvironment
-  readonly #processNames: () => readonly string[]
+  readonly #processes: readonly ScenarioProcess[]
   readonly #advancer: TimeAdvancer | undefined
 
-  constructor({ environment, processNames }: ScenarioClusterOptions) {
+  constructor({ environment, processes }: ScenarioContext) {
     this.#environment = environment
-    this.#processNames = processNames
+    this.#processes = processes
     const { time } = environment
     this.#advancer =
       time && new TimeAdvancer({ time, brokers: () => this.#brokers(), timeoutMs: IDLE_TIMEOUT_MS })
@@ -309,7 +294,7 @@ export class ScenarioCluster {
 
   #resolveHostName(member: NodeId | string): string {
     if (typeof member === 'number') return this.#node(member).name
-    const names = [SCENARIO_HOST, ...this.#processNames()]
+    const names = [SCENARIO_HOST, ...this.#processes.map(({ name }) => name)]
     if (names.includes(member)) return member
     const detail = `There is no party "${member}"; there are the ids of the brokers, and ${names.join(', ')}.`
     throw new VltavaError('INVALID_ARGUMENT', detail)

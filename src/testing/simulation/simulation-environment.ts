@@ -97,7 +97,7 @@ export class SimulationEnvironment {
     this.network = network
     const hasOneClock = !config.faults.includes('clock')
     this.time = canSkipTime && hasOneClock ? new ClusterTime(new SimulatedClock({ kernel })) : undefined
-    this.trace = new Trace({ digest: createNodeDigest(), nowMs: () => kernel.nowMs, onLine: onTraceLine })
+    this.trace = new Trace(createNodeDigest(), () => kernel.nowMs, onTraceLine)
     this.cluster = new SimulatedCluster({
       ...clusterOptions,
       ...shared,

@@ -7,26 +7,24 @@ import type { Digest } from '../../io/platform/node/node-crypto.ts'
 const LINES_PER_DIGEST = 1_000
 const RECENT_LINES_KEPT = 200
 
-interface TraceOptions {
-  readonly digest: Digest
-  readonly nowMs: () => number
-  readonly onLine?: ((line: string) => void) | undefined
-}
-
 /**
  * The trace of a simulation has a line for each message, file operation, log line, fault and client operation. Only the last lines are
  * kept, but all are hashed. Two runs of one seed must give the same digest, which shows that the run is deterministic (SIM-3).
  */
 export class Trace {
-  readonly #options: TraceOptions
+  readonly #digest: Digest
+  readonly #nowMs: () => number
+  readonly #onLine: ((line: string) => void) | undefined
   readonly #recentLines: string[] = []
   readonly #intermediateDigests: string[] = []
   /** Lines not hashed yet. Hashing one long string is faster than many short ones. */
   #unhashedText = ''
   #lineCount = 0
 
-  constructor(options: TraceOptions) {
-    this.#options = options
+  constructor(digest: Digest, nowMs: () => number, onLine?: (line: string) => void) {
+    this.#digest = digest
+    this.#nowMs = nowMs
+    this.#onLine = onLine
   }
 
   get lineCount(): number {
@@ -45,19 +43,19 @@ export class Trace {
 
   /** @returns the line with its timestamp */
   add(text: string): string {
-    const line = `${this.#options.nowMs().toFixed(3)} ${text}`
+    const line = `${this.#nowMs().toFixed(3)} ${text}`
     this.#recentLines[this.#lineCount % RECENT_LINES_KEPT] = line
     this.#unhashedText += `${line}\n`
     this.#lineCount++
     if (this.#lineCount % LINES_PER_DIGEST === 0) this.#intermediateDigests.push(this.digest())
-    this.#options.onLine?.(line)
+    this.#onLine?.(line)
     return line
   }
 
   digest(): string {
-    this.#options.digest.update(this.#unhashedText)
+    this.#digest.update(this.#unhashedText)
     this.#unhashedText = ''
-    return this.#options.digest.current()
+    return this.#digest.current()
   }
 }
 

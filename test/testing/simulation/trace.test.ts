@@ -10,11 +10,7 @@ interface Line {
 
 function traceOf(lines: readonly Line[], onLine?: (line: string) => void): Trace {
   let nowMs = 0
-  const trace = new Trace({
-    digest: createNodeDigest(),
-    nowMs: () => nowMs,
-    ...(onLine === undefined ? {} : { onLine }),
-  })
+  const trace = new Trace(createNodeDigest(), () => nowMs, onLine)
   for (const { atMs, text } of lines) {
     nowMs = atMs
     trace.add(text)
