@@ -439,10 +439,8 @@ async function send(client: Client, sending: Sending): Promise<number> {
     throw new UsageError(`--keep-ids: topic ${topic} has no key index; create the copy with --key-index`)
   const input = recordsToSend(client, sending, { partitionsCount: partitions.length, isIndexed })
   const history = historyOf(client, described)
-  const lines = new LineSelection(wanted, {
-    recordOptions: JSON.stringify([options.header, partition, options.timestampField]),
-    history,
-  })
+  const recordOptions = JSON.stringify([options.header, partition, options.timestampField])
+  const lines = new LineSelection(wanted, recordOptions, history)
   const isPlain = acks === 'all' && (sending.append ?? sending.delayed ?? options.keepIds) === undefined
   const unknownRecords = isPlain ? new UnknownRecords(described) : undefined
   if (wanted.doubt !== null && !isPlain)

@@ -94,10 +94,7 @@ describe('the reports of produce', () => {
     producer: Producer,
     source: ProduceRunOptions['source'] = STDIN,
   ): Promise<number> => {
-    const lines = new LineSelection(
-      { lines: [[1, Infinity]], doubt: null },
-      { recordOptions: '', history: '' },
-    )
+    const lines = new LineSelection({ lines: [[1, Infinity]], doubt: null }, '', '')
     return new ProduceRun({
       topic: 't',
       partition: 0,

@@ -55,7 +55,7 @@ import {
   type Terminal,
   UsageError,
 } from '../terminal/terminal.ts'
-import { parseId, parseInteger, parseOptionalInteger } from '../terminal/text-options.ts'
+import { parseInteger, parseOptionalInteger } from '../terminal/text-options.ts'
 
 const READY_TIMEOUT_MS = 30_000
 const STOP_TIMEOUT_MS = 15_000
@@ -476,13 +476,6 @@ async function fetchWarnings(
   )
 }
 
-interface LogsCommandOptions {
-  readonly dataDir: string
-  readonly follow?: boolean
-  readonly lines: string
-  readonly json?: boolean
-}
-
 export function addLogsCommand(cluster: Command, run: RunAction): void {
   cluster
     .command('logs')
@@ -493,27 +486,7 @@ export function addLogsCommand(cluster: Command, run: RunAction): void {
     .option('-n, --lines <count>', 'the number of earlier lines to print', '50')
     .option('--json', 'print the JSON lines as they are in the log files')
     .addHelpText('after', examples('vltava cluster logs 2 --follow'))
-    .action(run(logs))
-}
-
-async function logs(
-  broker: string | undefined,
-  options: LogsCommandOptions,
-  terminal: Terminal,
-): Promise<number> {
-  const wanted = {
-    broker:
-      broker === undefined
-        ? null
-        : broker === 'gateway'
-          ? ('gateway' as const)
-          : parseId(broker, 'the broker'),
-    lines: parseInteger(options.lines, { option: '--lines', min: 0, max: 1_000_000 }),
-    isFollowing: options.follow === true,
-    isJson: options.json === true,
-  }
-  await printLogs(LocalCluster.load(options.dataDir), wanted, terminal)
-  return terminal.interrupted.aborted ? EXIT.interrupted : EXIT.done
+    .action(run(printLogs))
 }
 
 export function addDownCommand(cluster: Command, run: RunAction): void {

@@ -2,19 +2,19 @@
 import { closeSync, existsSync, fstatSync, openSync, readSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { readableLine } from '../../server/readable-log.ts'
-import { jsonForOutput, type Terminal, UsageError, write } from '../terminal/terminal.ts'
-import type { LocalCluster } from './local-cluster.ts'
+import { EXIT, jsonForOutput, type Terminal, UsageError, write } from '../terminal/terminal.ts'
+import { parseId, parseInteger } from '../terminal/text-options.ts'
+import { LocalCluster } from './local-cluster.ts'
 
 const TAIL_MAX_BYTES = 4 * 1024 * 1024
 const FOLLOW_INTERVAL_MS = 250
 
 interface LogsOptions {
-  /** The broker whose log to print; null for all, and the gateway. */
-  readonly broker: number | 'gateway' | null
+  readonly dataDir: string
+  readonly follow?: boolean
   /** How many past lines to print, across all brokers. */
-  readonly lines: number
-  readonly isFollowing: boolean
-  readonly isJson: boolean
+  readonly lines: string
+  readonly json?: boolean
 }
 
 export class LogFileFollower {
@@ -56,12 +56,15 @@ export class LogFileFollower {
   }
 }
 
+/** @param name the id of a broker, or `gateway`; undefined for all brokers and the gateway */
 export async function printLogs(
-  cluster: LocalCluster,
+  name: string | undefined,
   options: LogsOptions,
   terminal: Terminal,
-): Promise<void> {
-  const { broker, lines, isFollowing, isJson } = options
+): Promise<number> {
+  const broker = name === undefined ? null : name === 'gateway' ? name : parseId(name, 'the broker')
+  const lines = parseInteger(options.lines, { option: '--lines', min: 0, max: 1_000_000 })
+  const cluster = LocalCluster.load(options.dataDir)
   if (broker === 'gateway' && cluster.gateway === null)
     throw new UsageError('this cluster has no gateway; start one with "vltava cluster up --gateway"')
   const nodes =
@@ -73,15 +76,16 @@ export async function printLogs(
     write(
       terminal.stdout,
       some
-        .map((line) => (isJson ? jsonForOutput(terminal, `${line}\n`) : readableLine(`${line}\n`)))
+        .map((line) => (options.json ? jsonForOutput(terminal, `${line}\n`) : readableLine(`${line}\n`)))
         .join(''),
     )
   await print(lines === 0 ? [] : mergeByTime(tails).slice(-lines))
-  while (isFollowing && !terminal.interrupted.aborted && !terminal.isOutputClosed()) {
+  while (options.follow && !terminal.interrupted.aborted && !terminal.isOutputClosed()) {
     await delay(FOLLOW_INTERVAL_MS, undefined, { signal: terminal.interrupted }).catch(() => {})
     const some = mergeByTime(tails)
     if (some.length > 0) await print(some)
   }
+  return terminal.interrupted.aborted ? EXIT.interrupted : EXIT.done
 }
 
 /** Merges the new lines of all files by timestamp. A line without one, such as a stack frame, stays after its predecessor. */

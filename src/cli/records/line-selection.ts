@@ -58,13 +58,6 @@ export interface RemainingLines {
   readonly unknownLines: string
 }
 
-interface LineSelectionOptions {
-  /** The options that shape a record beyond its key and value, as text. */
-  readonly recordOptions: string
-  /** The history of the topic when the run begins. */
-  readonly history: string
-}
-
 export class LineSelection {
   readonly #wanted: WantedLines
   readonly #history: string
@@ -77,8 +70,12 @@ export class LineSelection {
   readonly #unsent: [number, number][] = []
   readonly #unknown: [number, number][] = []
 
-  /** @throws UsageError if the lines that the earlier run has stored may be gone */
-  constructor(wanted: WantedLines, { recordOptions, history }: LineSelectionOptions) {
+  /**
+   * @param recordOptions the options that shape a record beyond its key and value, as text
+   * @param history the history of the topic when the run begins
+   * @throws UsageError if the lines that the earlier run has stored may be gone
+   */
+  constructor(wanted: WantedLines, recordOptions: string, history: string) {
     this.#wanted = wanted
     this.#checksum = crc32(recordOptions)
     this.#history = history
