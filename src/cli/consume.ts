@@ -9,8 +9,8 @@ import type { Consumer } from '../client/consumer/consumer.ts'
 import { requireComplete } from '../client/reads/transaction-wait.ts'
 import { FILTER_KEYS_MAX } from '../model/keys.ts'
 import { ISOLATION_LEVELS, type IsolationLevel } from '../model/transactions.ts'
-import { GroupReader, type GroupReaderOptions } from './records/group-reader.ts'
-import { QueueReader, type QueueReaderOptions } from './records/queue-reader.ts'
+import { GroupReader } from './records/group-reader.ts'
+import { QueueReader, type QueueStart } from './records/queue-reader.ts'
 import {
   checkFormat,
   isJsonFormat,
@@ -23,7 +23,7 @@ import {
 } from './records/record-format.ts'
 import { recordToJson } from './records/record-json.ts'
 import { keyProperties, NO_SCHEMAS, parseTokenOption, RECORD_SPELLINGS } from './records/record-options.ts'
-import { type OffsetsByPartition, readTopics } from './records/topic-reader.ts'
+import { type OffsetsByPartition, type ParsedConsumeOptions, readTopics } from './records/topic-reader.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import type { RunAction } from './terminal/command-entry.ts'
 import { examples } from './terminal/help.ts'
@@ -203,13 +203,11 @@ const CONSUME_SPELLINGS: Spellings = {
   },
 }
 
-interface ParsedOptions extends Omit<GroupReaderOptions, 'group' | 'topics'> {
-  readonly partition: number | null
-  readonly transactionWaitMs: number | undefined
-  readonly keys: readonly string[] | undefined
-}
-
-function parseConsumeOptions(options: ConsumeOptions, terminal: Terminal): ParsedOptions {
+function parseConsumeOptions(
+  topics: readonly string[],
+  options: ConsumeOptions,
+  terminal: Terminal,
+): ParsedConsumeOptions {
   const { from, fromBeginning, maxRecords, num, transactionWait } = options
   // In kcat, -1 means all partitions.
   const partition = options.partition === '-1' ? undefined : options.partition
@@ -232,6 +230,7 @@ function parseConsumeOptions(options: ConsumeOptions, terminal: Terminal): Parse
   const maxRecordsSpec = { option: '--max-records', min: 1, max: Number.MAX_SAFE_INTEGER }
   const start = toClientPosition(range.start)
   return {
+    topics,
     from: start,
     keys: parseKeys(options, start),
     partition: partition === undefined ? null : parseId(partition, '--partition'),
@@ -330,10 +329,7 @@ const NOT_FOR_QUEUES = [
 ] as const
 
 /** Refuses the options that a queue does not support, and returns where a new queue starts; null if no option says so. */
-function parseQueueStart(
-  options: ConsumeOptions,
-  { from, readFrom }: ParsedOptions,
-): QueueReaderOptions['from'] {
+function parseQueueStart(options: ConsumeOptions, { from, readFrom }: ParsedConsumeOptions): QueueStart {
   for (const [name, flag, reason] of NOT_FOR_QUEUES)
     if (options[name] !== undefined) throw new UsageError(`${flag} does not work with --queue: ${reason}`)
   if (readFrom !== 'leader')
@@ -351,7 +347,7 @@ async function consume(
   options: ConsumeOptions,
   terminal: Terminal,
 ): Promise<number> {
-  const parsed = parseConsumeOptions(options, terminal)
+  const parsed = parseConsumeOptions(topics, options, terminal)
   const warning = checkFormat(options)
   if (warning !== null) printToStderr(terminal, warning)
   const { queue, group } = options
@@ -360,20 +356,22 @@ async function consume(
     return isConfirmed ? EXIT.done : EXIT.failed
   }
   if (queue !== undefined) {
-    const reading = { ...parsed, queue, topics, from: parseQueueStart(options, parsed) }
+    const from = parseQueueStart(options, parsed)
     return exitCode(
-      await withClient(options, terminal, (client) => new QueueReader(client, reading, terminal).run()),
+      await withClient(options, terminal, (client) =>
+        new QueueReader(client, queue, parsed, terminal).run(from),
+      ),
     )
   }
   return withClient(options, terminal, async (client) => {
     if (parsed.after !== undefined && parsed.exitAtEnd)
       await Promise.all(topics.map((topic) => whenTokenOffsetsCommitted(client, topic, parsed)))
     if (group === undefined) {
-      await printTopics(client, topics, parsed, terminal)
+      await printTopics(client, parsed, terminal)
       return exitCode(true)
     }
     if (parsed.exitAtEnd) await Promise.all(topics.map((topic) => waitForTransactions(client, topic, parsed)))
-    return exitCode(await new GroupReader(client, { ...parsed, group, topics }, terminal).run())
+    return exitCode(await new GroupReader(client, group, parsed, terminal).run())
   })
 }
 
@@ -384,7 +382,7 @@ async function consume(
 async function whenTokenOffsetsCommitted(
   client: Client,
   topic: string,
-  { after, partition: only, isolation }: ParsedOptions,
+  { after, partition: only, isolation }: ParsedConsumeOptions,
 ): Promise<void> {
   const { id } = await client.admin.describeTopic(topic)
   const marks = parseToken(after!).filter(
@@ -395,13 +393,8 @@ async function whenTokenOffsetsCommitted(
   )
 }
 
-async function printTopics(
-  client: Client,
-  topics: readonly string[],
-  parsed: ParsedOptions,
-  terminal: Terminal,
-): Promise<void> {
-  const consumers = [...new Set(topics)].map((topic) => openConsumer(client, topic, parsed, terminal))
+async function printTopics(client: Client, parsed: ParsedConsumeOptions, terminal: Terminal): Promise<void> {
+  const consumers = [...new Set(parsed.topics)].map((topic) => openConsumer(client, topic, parsed, terminal))
   try {
     await readTopics(consumers, {
       from: parsed.from,
@@ -421,7 +414,7 @@ async function printTopics(
 async function waitForTransactions(
   client: Client,
   topic: string,
-  { partition, isolation, transactionWaitMs: timeoutMs }: ParsedOptions,
+  { partition, isolation, transactionWaitMs: timeoutMs }: ParsedConsumeOptions,
 ): Promise<void> {
   const consumer = client.consumer({ topic, isolation, partitions: partition === null ? null : [partition] })
   requireComplete(await consumer.waitForTransactions({ timeoutMs }).finally(() => void consumer.close()))
@@ -436,7 +429,12 @@ async function highWatermarksOf(client: Client, topic: string): Promise<OffsetsB
   }
 }
 
-function openConsumer(client: Client, topic: string, parsed: ParsedOptions, terminal: Terminal): Consumer {
+function openConsumer(
+  client: Client,
+  topic: string,
+  parsed: ParsedConsumeOptions,
+  terminal: Terminal,
+): Consumer {
   return client.consumer({
     topic,
     from: parsed.from,
@@ -461,7 +459,7 @@ function openConsumer(client: Client, topic: string, parsed: ParsedOptions, term
 export function createRenderer(
   options: Pick<ConsumeOptions, 'delimiter' | 'format' | 'json' | 'keySeparator' | 'null' | 'C' | 'topic'>,
   { isTty = false }: { readonly isTty?: boolean } = {},
-): ParsedOptions['render'] {
+): ParsedConsumeOptions['render'] {
   const namesJson = options.format !== undefined && isJsonFormat(options.format)
   const choices = [
     options.format !== undefined && !(namesJson && options.json === true) && '--format',

@@ -346,7 +346,7 @@ export function addAcceptLossCommand(partition: Command, run: RunAction): void {
 export async function acceptLoss(
   admin: Admin,
   target: TopicPartition,
-  { offsets, json }: Pick<AcceptLossOptions, 'offsets' | 'json'>,
+  { offsets, json }: AcceptLossOptions,
   terminal: Terminal,
 ): Promise<number> {
   const name = `${target.topic}/${target.partition}`

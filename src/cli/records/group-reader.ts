@@ -2,38 +2,23 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Client } from '../../client/client.ts'
-import type { StartPosition } from '../../client/cluster/start-position.ts'
-import type { ConsumerRecord } from '../../client/common/records.ts'
 import type { ConsumerBatch } from '../../client/consumer/consumer-batch.ts'
 import type { GroupConsumer } from '../../client/groups/group-consumer.ts'
-import type { ReadFrom } from '../../client/reads/replica-choice.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionName } from '../../model/ids.ts'
-import type { IsolationLevel } from '../../model/transactions.ts'
 import { confirmedWrite } from '../terminal/confirmed-write.ts'
 import { printToStderr, type Terminal } from '../terminal/terminal.ts'
+import type { ParsedConsumeOptions } from './topic-reader.ts'
 
 /** How often to check whether --exit-at-end is reached: a rebalance can take away the last unread partition at any time. */
 const POLL_INTERVAL_MS = 100
-
-export interface GroupReaderOptions {
-  readonly group: string
-  readonly topics: readonly string[]
-  readonly from: StartPosition
-  readonly readFrom: ReadFrom
-  readonly isolation?: IsolationLevel
-  readonly after?: string | undefined
-  readonly causal?: boolean
-  readonly exitAtEnd: boolean
-  readonly maxRecords: number
-  readonly render: (records: readonly ConsumerRecord[]) => Uint8Array
-}
 
 type OffsetByPartitionName = ReadonlyMap<string, Offset>
 
 export class GroupReader {
   readonly #client: Client
-  readonly #options: GroupReaderOptions
+  readonly #group: string
+  readonly #options: ParsedConsumeOptions
   readonly #terminal: Terminal
   readonly #consumer: GroupConsumer
   /** Aborted to stop the consumer at the end offsets. Unlike `close`, this still commits the batch that is being printed. */
@@ -41,11 +26,12 @@ export class GroupReader {
   /** For each partition with printed but uncommitted records, the last printed offset. */
   readonly #uncommittedOffsets = new Map<string, Offset>()
 
-  constructor(client: Client, options: GroupReaderOptions, terminal: Terminal) {
+  constructor(client: Client, group: string, options: ParsedConsumeOptions, terminal: Terminal) {
     this.#client = client
+    this.#group = group
     this.#options = options
     this.#terminal = terminal
-    const { group, topics, from, readFrom, isolation, after, causal } = options
+    const { topics, from, readFrom, isolation, after, causal } = options
     this.#consumer = client.consumer({
       group,
       topics,
@@ -136,7 +122,7 @@ export class GroupReader {
       open.delete(partitionName(position))
     }
     if (open.size === 0) return true
-    const { state, members } = await this.#client.admin.groups.describe(this.#options.group)
+    const { state, members } = await this.#client.admin.groups.describe(this.#group)
     const { memberId } = this.#consumer.health()
     const others = members.filter((member) => member.isConnected && member.memberId !== memberId)
     for (const partition of others.flatMap(({ assignment }) => assignment))

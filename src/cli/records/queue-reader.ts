@@ -16,24 +16,19 @@ import type { QueueWorker } from '../../client/typed/workers/queue-worker.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import { confirmedWrite } from '../terminal/confirmed-write.ts'
 import { printToStderr, type Terminal } from '../terminal/terminal.ts'
+import type { ParsedConsumeOptions } from './topic-reader.ts'
 
 /** The most records of one topic that the command acquires at a time. Other workers cannot get them while a pager blocks stdout. */
 const CONCURRENCY = 100
 const POLL_INTERVAL_MS = 100
 
-export interface QueueReaderOptions {
-  readonly queue: string
-  readonly topics: readonly string[]
-  /** Where the queue starts in a topic that is new to it; null leaves that to its config. */
-  readonly from: 'beginning' | 'end' | Date | null
-  readonly exitAtEnd: boolean
-  readonly maxRecords: number
-  readonly render: (records: readonly ConsumerRecord[]) => Uint8Array
-}
+/** Where the queue starts in a topic that is new to it; null leaves that to its config. */
+export type QueueStart = 'beginning' | 'end' | Date | null
 
 export class QueueReader {
   readonly #client: Client
-  readonly #options: QueueReaderOptions
+  readonly #queue: string
+  readonly #options: ParsedConsumeOptions
   readonly #terminal: Terminal
   readonly #stop = new AbortController()
   readonly #notes = new Set<string>()
@@ -45,16 +40,17 @@ export class QueueReader {
   #writtenCount = 0
   #confirmedCount = 0
 
-  constructor(client: Client, options: QueueReaderOptions, terminal: Terminal) {
+  constructor(client: Client, queue: string, options: ParsedConsumeOptions, terminal: Terminal) {
     this.#client = client
+    this.#queue = queue
     this.#options = options
     this.#terminal = terminal
   }
 
   /** Prints records until a limit or an interrupt, and leaves the queue. Returns whether all printed records were accepted. */
-  async run(): Promise<boolean> {
+  async run(from: QueueStart): Promise<boolean> {
     const topics = await this.#chooseTopics()
-    const workers = topics.map((topic) => this.#startWorker(topic))
+    const workers = topics.map((topic) => this.#startWorker(topic, from))
     await this.#watch(workers, topics).catch((thrown: unknown) => this.#fail(thrown))
     this.#stop.abort()
     await this.#writing
@@ -73,24 +69,26 @@ export class QueueReader {
 
   /** Adds the retry topics that the queue has, so that replayed dead letters are printed too. */
   async #chooseTopics(): Promise<readonly string[]> {
-    const { queue, topics } = this.#options
+    const { topics } = this.#options
     const existing = await this.#describe().catch((thrown: unknown) => {
       if (toVltavaError(thrown).code === 'GROUP_ID_NOT_FOUND') return null
       throw thrown
     })
     if (this.#terminal.isErrorTty && existing !== null && existing.members.length > 0)
-      this.#note(`queue ${queue} has other members, which do not get the records that are printed here.`)
+      this.#note(
+        `queue ${this.#queue} has other members, which do not get the records that are printed here.`,
+      )
     const retryTopics = (existing?.topics ?? []).filter(
       ({ retryOf }) => retryOf !== null && topics.includes(retryOf),
     )
     return [...new Set([...topics, ...retryTopics.map(({ topic }) => topic)])]
   }
 
-  #startWorker(topic: string): QueueWorker {
-    const { queue, from, maxRecords } = this.#options
+  #startWorker(topic: string, from: QueueStart): QueueWorker {
+    const { maxRecords } = this.#options
     const worker = this.#client
       .topic(topic, { key: bytes(), value: bytes(), tombstones: true })
-      .work(queue, ({ raw }) => this.#print(raw), {
+      .work(this.#queue, ({ raw }) => this.#print(raw), {
         ...{ [WITHOUT_POLICY]: true },
         from,
         concurrency: CONCURRENCY,
@@ -174,7 +172,7 @@ export class QueueReader {
   }
 
   #describe(signal?: AbortSignal): Promise<QueueDescription> {
-    return this.#client.admin.queues.describe(this.#options.queue, { countDelayedAndDead: false, signal })
+    return this.#client.admin.queues.describe(this.#queue, { countDelayedAndDead: false, signal })
   }
 
   /** Prints each note once. */

@@ -4,7 +4,25 @@ import type { StartPosition } from '../../client/cluster/start-position.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'
 import type { ConsumerBatch } from '../../client/consumer/consumer-batch.ts'
+import type { ReadFrom } from '../../client/reads/replica-choice.ts'
 import { VltavaError } from '../../model/errors.ts'
+import type { IsolationLevel } from '../../model/transactions.ts'
+
+/** The checked arguments and options of `vltava consume`. */
+export interface ParsedConsumeOptions {
+  readonly topics: readonly string[]
+  readonly from: StartPosition
+  readonly partition: number | null
+  readonly keys: readonly string[] | undefined
+  readonly readFrom: ReadFrom
+  readonly isolation: IsolationLevel
+  readonly after: string | undefined
+  readonly causal: boolean
+  readonly exitAtEnd: boolean
+  readonly transactionWaitMs: number | undefined
+  readonly maxRecords: number
+  readonly render: (records: readonly ConsumerRecord[]) => Uint8Array
+}
 
 export type TopicConsumer = Pick<Consumer, 'topic' | 'positions' | 'endOffsets' | 'batches'>
 
