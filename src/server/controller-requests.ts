@@ -1,9 +1,7 @@
 // Registers the controller's handlers. A client may send an admin request to any broker, which forwards it to the active controller.
 // Since both roles serve these APIs, their policies are listed here instead of beside a handler.
 
-import type { BrokerNode } from '../broker/broker-node.ts'
 import { forwardingHandler } from '../broker/native-handlers.ts'
-import type { ControllerNode } from '../controller/controller-node.ts'
 import type { AnyApi, PeerApi } from '../formats/protocol/api.ts'
 import {
   addVoter,
@@ -49,6 +47,7 @@ import {
 } from '../security/acl/native-policy.ts'
 import type { NativeAuthentication } from '../security/authentication/native-authentication.ts'
 import { downConvert } from './metadata-batch.ts'
+import type { Roles } from './node-context.ts'
 
 const HIDDEN_OBSTACLE =
   'The cause may name any topic, so it is shown only with describe-configs on the cluster.'
@@ -110,7 +109,7 @@ function listForwardedApis(forward: <A extends AnyApi>(api: A, policy: Policy<No
 /** On a node with both roles, clients get the broker's handler, which forwards, and other nodes get the controller's. */
 export function addControllerRequests(
   router: AuthorizingRouter,
-  { broker, controller }: { readonly broker: BrokerNode | null; readonly controller: ControllerNode | null },
+  { broker, controller }: Roles,
   authentication: NativeAuthentication,
 ): void {
   const ofController = new Map<AnyApi, Handler<AnyApi>>()
@@ -125,7 +124,7 @@ export function addControllerRequests(
       (call.connection.identity === null ? forClients : forPeers)(call, permissions)
     if (api === readMetadataLog)
       router.handle(api, policy, async (call, permissions) =>
-        downConvert(call, (await serve(call, permissions))!),
+        downConvert(call.apiVersion, (await serve(call, permissions))!),
       )
     else if (api === alterUser)
       router.handle(api, policy, (call, permissions) =>

@@ -3,7 +3,6 @@ import { recordsForVersion } from '../core/metadata/readable-records.ts'
 import type { ResponseOf } from '../formats/protocol/api.ts'
 import type { readMetadataLog } from '../formats/protocol/cluster-admin.ts'
 import { decodeWire, encodeWire } from '../formats/protocol/wire/codec.ts'
-import type { Call } from '../io/net/router.ts'
 import { VltavaError } from '../model/errors.ts'
 import { METADATA_VERSION } from '../model/metadata-format-changes.ts'
 
@@ -33,7 +32,7 @@ export function containsCredentials(value: Uint8Array | null): boolean {
 
 /** Re-encodes metadata log entries for the client's API version, since a client cannot decode the records of a later release. */
 export function downConvert(
-  { apiVersion }: Pick<Call<typeof readMetadataLog>, 'apiVersion'>,
+  apiVersion: number,
   { body }: { readonly body: ResponseOf<typeof readMetadataLog> },
 ): { readonly body: ResponseOf<typeof readMetadataLog> } {
   if (apiVersion >= METADATA_VERSION) return { body }

@@ -18,10 +18,10 @@ it('the metadata log for a client of a previous metadata version -> causes that 
     fromOffset: 1,
     entries: [null, encodeWire(metadataBatchSchema, [record])],
   }
-  const { entries, ...range } = downConvert({ apiVersion: 0 }, { body }).body
+  const { entries, ...range } = downConvert(0, { body }).body
   expect(range).toEqual({ startOffset: 1, endOffset: 2, fromOffset: 1 })
   expect(entries[0]).toBe(null)
   const cause = { ...record.cause, kind: 'controlled-shutdown' }
   expect(decodeMetadataBatch(entries[1]!)).toEqual([{ ...record, cause }])
-  expect(downConvert({ apiVersion: METADATA_VERSION }, { body }).body).toBe(body)
+  expect(downConvert(METADATA_VERSION, { body }).body).toBe(body)
 })

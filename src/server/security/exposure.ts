@@ -58,10 +58,7 @@ export class NetworkExposureCheck {
    * Logs the warnings, and exits if a node without TLS finds users or ACLs in the metadata at startup. A running node only warns,
    * so that creating the first user does not stop the whole cluster.
    */
-  watch(
-    metadata: MetadataCache,
-    { log, process }: { readonly log: Log; readonly process: Pick<Process, 'fail'> },
-  ): void {
+  watch(metadata: MetadataCache, { log, process }: { readonly log: Log; readonly process: Process }): void {
     for (const reason of this.warnings) log.warn('node-exposed', { reason })
     const plaintext = this.#plaintextWithoutOptIn
     if (plaintext === undefined) return
