@@ -16,6 +16,7 @@ import { type Attempt, Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { Coordinator } from '../cluster/coordinator.ts'
+import { LEAVE_TIMEOUT_MS } from '../cluster/heartbeat-loop.ts'
 import type { ProducerRecord } from '../common/records.ts'
 import type { TransactionOptions } from '../transactions/transaction.ts'
 import { TransactionPool } from '../transactions/transaction-pool.ts'
@@ -52,7 +53,8 @@ export class ReplayWriter {
     this.#call = call
     this.#topic = topic
     this.#lock = new ReplayLock(call.context, topic, this.#lockLost.reject)
-    this.#pool = new TransactionPool(call.context, {
+    this.#pool = new TransactionPool({
+      ...call.context,
       compressToFit: true,
       writeTimeoutMs: TRANSACTION_TIMEOUT_MS,
     })
@@ -135,8 +137,6 @@ export class ReplayWriter {
 }
 
 const INSTANCE_ID = 'replay'
-/** How long `release` tries to leave the group. Failing that, the coordinator removes the member by itself. */
-const LEAVE_TIMEOUT_MS = 2_000
 /** The heartbeat interval while the coordinator has not assigned all partitions yet. */
 const ASSIGNMENT_POLL_MS = 100
 

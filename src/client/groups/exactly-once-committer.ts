@@ -68,7 +68,8 @@ export class ExactlyOnceCommitter {
     this.#membership = membership
     this.#transactionOptions = context.options.exactlyOnce!
     this.#offsets = offsets
-    this.#pool = new TransactionPool(context.client, {
+    this.#pool = new TransactionPool({
+      ...context.client,
       label: membership.groupId,
       compressToFit: true,
       writeTimeoutMs: TRANSACTION_TIMEOUT_MS,

@@ -18,7 +18,7 @@ import { abortedError } from '../common/abort.ts'
 import { TRANSACTIONAL_ID_PREFIX_DEFAULT } from '../common/client-options.ts'
 import type { ProducerRecord } from '../common/records.ts'
 import type { ResolvedTransactionOptions } from './transaction.ts'
-import { TransactionalProducer } from './transactional-producer.ts'
+import { TransactionalProducer, type TransactionContext } from './transactional-producer.ts'
 
 /** Once the lender has this many ids, it prepares no more placed ones, because each id costs its coordinator memory. */
 const PLACED_IDS_MAX = 16
@@ -33,19 +33,11 @@ const PLACEMENT_RETRY_MS = 60_000
  */
 const PLACEMENT_TRIES_MAX = 256
 
-export interface LenderOptions {
-  /** Follows the prefix in automatic ids, to show an operator whose they are. */
-  readonly label?: string
-  /** Whether a record that exceeds its topic's limit gets any codec that makes it fit. */
-  readonly compressToFit?: boolean
-}
-
 type Waiter = (outcome: TransactionalProducer | VltavaError) => void
 
 export class ProducerLender {
-  readonly #context: ClientContext
+  readonly #context: TransactionContext
   readonly #explicitId: string | null
-  readonly #options: LenderOptions
   readonly #all = new Set<TransactionalProducer>()
   /** Most recently used last. */
   #idle: TransactionalProducer[] = []
@@ -58,10 +50,9 @@ export class ProducerLender {
   #lastReturnAtMs = Number.NEGATIVE_INFINITY
   #noPlacementUntilMs = Number.NEGATIVE_INFINITY
 
-  constructor(context: ClientContext, explicitId: string | null, options: LenderOptions) {
+  constructor(context: TransactionContext, explicitId: string | null) {
     this.#context = context
     this.#explicitId = explicitId
-    this.#options = options
   }
 
   /**
@@ -112,7 +103,7 @@ export class ProducerLender {
     const id = this.#generateIdAt(brokerId, coordinator.partitionLeaders)
     if (id === null) return
     this.#noPlacementUntilMs = nowMs + PLACEMENT_RETRY_MS
-    const producer = this.#create(id)
+    const producer = new TransactionalProducer(this.#context, id, true)
     const initialized = producer.begin(timeoutMs).then(() => {
       this.#noPlacementUntilMs = nowMs
     })
@@ -152,24 +143,15 @@ export class ProducerLender {
   }
 
   #add(): TransactionalProducer {
-    const created = this.#create(this.#explicitId ?? this.#generateId())
+    const id = this.#explicitId
+    const created = new TransactionalProducer(this.#context, id ?? this.#generateId(), id === null)
     this.#all.add(created)
     return created
   }
 
-  #create(transactionalId: string): TransactionalProducer {
-    const { compressToFit = false } = this.#options
-    return new TransactionalProducer(this.#context, {
-      transactionalId,
-      isAutomatic: this.#explicitId === null,
-      compressToFit,
-    })
-  }
-
   #generateId(): string {
-    const { settings, environment } = this.#context
+    const { settings, environment, label } = this.#context
     const { transactionalIdPrefix = TRANSACTIONAL_ID_PREFIX_DEFAULT } = settings
-    const { label } = this.#options
     const suffix = randomId(environment.random, 12)
     return `${transactionalIdPrefix}${label === undefined ? '' : `${label}-`}${suffix}`
   }

@@ -6,32 +6,25 @@ import { AdaptiveTimeout } from '../../base/async/deadlines.ts'
 import { ChangeNotifier } from '../../base/async/waiting.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { EXPLICIT_TRANSACTIONAL_IDS_MAX } from '../../model/limits.ts'
-import type { ClientContext } from '../cluster/client-context.ts'
 import { abortedError } from '../common/abort.ts'
 import { requireOwnRequest } from '../common/environment.ts'
 import { closedError, showValue } from '../common/options.ts'
 import { OpenTransaction, type TransactionListener } from './open-transaction.ts'
-import { type LenderOptions, ProducerLender } from './producer-lender.ts'
+import { ProducerLender } from './producer-lender.ts'
 import {
   type ResolvedTransactionOptions,
   resolveTransactionOptions,
   type TransactionOptions,
 } from './transaction.ts'
-import type { TransactionalProducer } from './transactional-producer.ts'
+import type { TransactionalProducer, TransactionContext } from './transactional-producer.ts'
 
 /** How often the producers of idle ids are freed. A transaction triggers it, so that no timer keeps the process alive. */
 const SWEEP_INTERVAL_MS = 60_000
 /** How long `close` waits for its aborts. Failing that, the transactions time out. */
 const CLOSE_ABORT_TIMEOUT_MS = 2_000
 
-interface TransactionPoolOptions extends LenderOptions {
-  /** The default timeout of a pool whose transactions run no application code. It also grows when one of them times out. */
-  readonly writeTimeoutMs?: number
-}
-
 export class TransactionPool {
-  readonly #context: ClientContext
-  readonly #options: TransactionPoolOptions
+  readonly #context: TransactionContext
   /** By explicit id; the key null has the automatic ids. */
   readonly #lenders = new Map<string | null, ProducerLender>()
   readonly #running = new Set<OpenTransaction>()
@@ -42,10 +35,9 @@ export class TransactionPool {
   #nextSweepAtMs = Number.NEGATIVE_INFINITY
   #phase: 'open' | 'draining' | 'closed' = 'open'
 
-  constructor(context: ClientContext, options: TransactionPoolOptions = {}) {
+  constructor(context: TransactionContext) {
     this.#context = context
-    this.#options = options
-    this.#stretcher = new TimeoutStretcher(context, options.writeTimeoutMs !== undefined)
+    this.#stretcher = new TimeoutStretcher(context)
     this.#changeNotifier = new ChangeNotifier(context.environment.clock)
   }
 
@@ -114,7 +106,7 @@ export class TransactionPool {
     const run = (): Promise<T> => tx.run(callback, () => this.#giveBack(producer, options))
     // The scope tells a read that it runs inside this transaction. A pool with `writeTimeoutMs` runs no application code, so needs none.
     const scope =
-      this.#options.writeTimeoutMs === undefined ? this.#context.environment.transactionScope : null
+      this.#context.writeTimeoutMs === undefined ? this.#context.environment.transactionScope : null
     try {
       return await (scope?.run(tx, run) ?? run())
     } finally {
@@ -138,7 +130,7 @@ export class TransactionPool {
   }
 
   #resolve(given: TransactionOptions): ResolvedTransactionOptions {
-    const { writeTimeoutMs: timeoutMs } = this.#options
+    const { writeTimeoutMs: timeoutMs } = this.#context
     return resolveTransactionOptions(timeoutMs === undefined ? given : { timeoutMs, ...given })
   }
 
@@ -182,7 +174,7 @@ export class TransactionPool {
       const detail = `transaction: a client can use ${EXPLICIT_TRANSACTIONAL_IDS_MAX} values of transactionalId. The id names a producer, not a transaction: reuse it, or leave it out.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
-    const lender = new ProducerLender(this.#context, explicitId, this.#options)
+    const lender = new ProducerLender(this.#context, explicitId)
     this.#lenders.set(explicitId, lender)
     return lender
   }
@@ -202,18 +194,19 @@ const REQUESTS_PER_TRANSACTION = 4
  * cluster they would outlast a fixed timeout, and so would every retry.
  */
 class TimeoutStretcher {
-  readonly #context: ClientContext
+  readonly #context: TransactionContext
+  /**
+   * null if the transactions run application code. Otherwise one that times out is a sign of a slow cluster, and lengthens the timeout of
+   * the next ones.
+   */
   readonly #timedOut: AdaptiveTimeout | null
   /** A timeout that the brokers have refused, because it exceeds their `transaction.max.timeout.ms`. */
   #refusedMs = Number.POSITIVE_INFINITY
 
-  /**
-   * @param onlyWrites whether the transactions run no application code. A transaction that times out is then a sign of a slow cluster, and
-   * `#timedOut` lengthens the timeout of the next ones.
-   */
-  constructor(context: ClientContext, onlyWrites: boolean) {
+  constructor(context: TransactionContext) {
     this.#context = context
-    this.#timedOut = onlyWrites ? new AdaptiveTimeout(context.environment.clock) : null
+    this.#timedOut =
+      context.writeTimeoutMs === undefined ? null : new AdaptiveTimeout(context.environment.clock)
   }
 
   /**

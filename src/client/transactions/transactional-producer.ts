@@ -28,18 +28,21 @@ const EPOCH_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'INVALID_TXN_STATE',
 ])
 
-interface TransactionalProducerOptions {
-  readonly transactionalId: string
-  readonly isAutomatic: boolean
+/** What the parts of one TransactionPool share. The pool of `client.transaction()` sets none of these fields. */
+export interface TransactionContext extends ClientContext {
+  /** Follows the prefix in automatic ids, to show an operator whose they are. */
+  readonly label?: string
   /** Whether a record that exceeds its topic's size limit gets any compression that makes it fit. */
-  readonly compressToFit: boolean
+  readonly compressToFit?: boolean
+  /** The default timeout of a pool whose transactions run no application code. It also grows when one of them times out. */
+  readonly writeTimeoutMs?: number
 }
 
 export class TransactionalProducer implements TransactionalEpochs {
   readonly transactionalId: string
   readonly coordinator: Coordinator
-  readonly #context: ClientContext
-  readonly #options: TransactionalProducerOptions
+  readonly #context: TransactionContext
+  readonly #isAutomatic: boolean
   #producer: { readonly instance: Producer; readonly options: ResolvedProducerOptions } | null = null
   #groupCoordinator: { readonly groupId: string; readonly coordinator: Coordinator } | null = null
   /**
@@ -56,14 +59,11 @@ export class TransactionalProducer implements TransactionalEpochs {
   #mayBeBlocked = false
   #fencedError: VltavaError | null = null
 
-  constructor(context: ClientContext, options: TransactionalProducerOptions) {
-    this.transactionalId = options.transactionalId
+  constructor(context: TransactionContext, transactionalId: string, isAutomatic: boolean) {
+    this.transactionalId = transactionalId
     this.#context = context
-    this.#options = options
-    this.coordinator = new Coordinator(context, options.transactionalId, {
-      create: true,
-      type: 'transaction',
-    })
+    this.#isAutomatic = isAutomatic
+    this.coordinator = new Coordinator(context, transactionalId, { create: true, type: 'transaction' })
     this.#assignedAtMs = context.environment.clock.monotonicMs()
   }
 
@@ -120,8 +120,7 @@ export class TransactionalProducer implements TransactionalEpochs {
   producerWith(options: ResolvedProducerOptions): Producer {
     if (this.#producer !== null && isSame(this.#producer.options, options)) return this.#producer.instance
     this.#discardProducer()
-    const { compressToFit } = this.#options
-    const instance = new Producer({ ...this.#context, options, transactional: this, compressToFit })
+    const instance = new Producer({ ...this.#context, options, transactional: this })
     this.#producer = { instance, options }
     return instance
   }
@@ -226,7 +225,8 @@ export class TransactionalProducer implements TransactionalEpochs {
   }
 
   async #initialize(call: Call): Promise<void> {
-    const { transactionalId, isAutomatic: automatic } = this.#options
+    const { transactionalId } = this
+    const automatic = this.#isAutomatic
     // No other producer has an automatic id, so there is nobody to yield to.
     const current = automatic ? null : this.#lastAssigned
     const body = { transactionalId, transactionTimeoutMs: this.#timeoutMs, current, automatic }
