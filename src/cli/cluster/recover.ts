@@ -178,6 +178,6 @@ async function resolveAsker(
 ): Promise<Asker> {
   const { isRequired, credentials } = resolveClientTls(await resolveTls(options, terminal, NO_LOCAL_ADDRESS))
   const auth = await resolveAuth(options, terminal)
-  const login = auth && new ClientLogin(auth, { environment, timeoutMs: LOGIN_TIMEOUT_MS })
+  const login = auth && new ClientLogin(auth, environment, LOGIN_TIMEOUT_MS)
   return { ...environment, tls: isRequired === true ? credentials : undefined, prepareLogIn: login?.prepare }
 }

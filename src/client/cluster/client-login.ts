@@ -23,27 +23,24 @@ import { ScramClient } from '../common/scram-client.ts'
 const RENEW_AT_LIFETIME_FRACTION = 0.7
 const RENEWAL_DELAY_MIN_MS = 250
 
-interface ClientLoginOptions {
-  readonly environment: ClientEnvironment
-  /** Timeout for the token provider function, and for a re-authentication. */
-  readonly timeoutMs: number
-}
-
 export class ClientLogin {
   /** Obtains the credentials for one connection. Runs before connecting, because the broker's handshake timeout is short. */
   readonly prepare: () => Promise<LogIn>
-  readonly #options: ClientLoginOptions
+  readonly #environment: ClientEnvironment
+  /** Timeout for the token provider function, and for a re-authentication. */
+  readonly #timeoutMs: number
   /** The pending call of the auth token provider, shared by all connections. */
   #pendingToken: Promise<string> | null = null
   #cancelPendingToken: (error: VltavaError) => void = () => {}
 
   /** @throws VltavaError INVALID_ARGUMENT for password authentication on a web page without `crypto.subtle` */
-  constructor(auth: Auth, options: ClientLoginOptions) {
-    this.#options = options
+  constructor(auth: Auth, environment: ClientEnvironment, timeoutMs: number) {
+    this.#environment = environment
+    this.#timeoutMs = timeoutMs
     if ('token' in auth) {
       this.prepare = () => this.#prepareTokenLogin(auth.token)
     } else {
-      const scram = new ScramClient(requireHashing(options.environment.hashing), auth)
+      const scram = new ScramClient(requireHashing(environment.hashing), auth)
       this.prepare = () => Promise.resolve(this.#preparePasswordLogin(auth.user, scram))
     }
   }
@@ -54,7 +51,7 @@ export class ClientLogin {
 
   #preparePasswordLogin(user: string, scram: ScramClient): LogIn {
     return (connection, remainingMs) => {
-      const nonce = randomId(this.#options.environment.random, SCRAM_NONCE_BYTES)
+      const nonce = randomId(this.#environment.random, SCRAM_NONCE_BYTES)
       return scram.prove(buildClientFirst(user, nonce), async (message) => {
         const { body } = await connection.request(
           logIn,
@@ -81,12 +78,11 @@ export class ClientLogin {
       { mechanism: 'OAUTHBEARER', message: buildOAuthBearerMessage(token) },
       { timeoutMs },
     )
-    return this.#options.environment.clock.monotonicMs() + (body.lifetimeMs ?? Number.POSITIVE_INFINITY)
+    return this.#environment.clock.monotonicMs() + (body.lifetimeMs ?? Number.POSITIVE_INFINITY)
   }
 
   #renewBeforeExpiry(connection: RequestChannel, provider: () => unknown, firstExpiresAtMs: number): void {
-    const { environment, timeoutMs } = this.#options
-    const { clock, log } = environment
+    const { clock, log } = this.#environment
     let expiresAtMs = firstExpiresAtMs
     let timer: Timer | null = null
     const scheduleRenewal = (): void => {
@@ -99,7 +95,7 @@ export class ClientLogin {
     const renew = async (): Promise<void> => {
       try {
         if (connection.isOpen)
-          expiresAtMs = await this.#sendToken(await this.#getToken(provider), connection, timeoutMs)
+          expiresAtMs = await this.#sendToken(await this.#getToken(provider), connection, this.#timeoutMs)
       } catch (thrown) {
         const { code, message } = toVltavaError(thrown)
         if (code !== 'CLOSED') log.warn('login-renewal-failed', { code, detail: message })
@@ -118,12 +114,11 @@ export class ClientLogin {
   }
 
   async #callTokenProvider(provider: () => unknown): Promise<string> {
-    const { environment, timeoutMs } = this.#options
     const { promise, resolve, reject } = deferred<unknown>()
     const fail = (how: string, cause?: unknown): void =>
       reject(new VltavaError('LOGIN_UNAVAILABLE', `The function auth.token ${how}`, { cause }))
-    const timer = environment.clock.setTimer(timeoutMs, () =>
-      fail(`gave no token within ${timeoutMs} ms (connectTimeoutMs).`),
+    const timer = this.#environment.clock.setTimer(this.#timeoutMs, () =>
+      fail(`gave no token within ${this.#timeoutMs} ms (connectTimeoutMs).`),
     )
     this.#cancelPendingToken = reject
     Promise.resolve()

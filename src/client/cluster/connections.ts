@@ -59,7 +59,7 @@ export class Connections {
     this.#settings = settings
     this.#view = view
     this.#router = router
-    this.#login = auth === null ? null : new ClientLogin(auth, { environment, timeoutMs })
+    this.#login = auth === null ? null : new ClientLogin(auth, environment, timeoutMs)
     this.#stuckConnectionReplacer = new StuckConnectionReplacer(environment)
     this.#backoffSleeper = new InterruptibleSleep(environment.clock)
   }

@@ -112,11 +112,10 @@ export class ConsumerCoordinator {
     if (this.isClosing) return
     this.#preparation = { retryState: null }
     this.#scheduleStallCheck()
-    const onRetry = (retryState: RetryState): void => {
-      this.#preparation = { retryState }
-    }
     try {
-      await prepareWorker(this.#context.client, step, { signal, onRetry })
+      await prepareWorker(this.#context.client, step, signal, (retryState) => {
+        this.#preparation = { retryState }
+      })
     } catch (thrown) {
       if (this.isClosing) return
       this.fail(thrown)

@@ -24,30 +24,25 @@ export function isOutage(client: ClientContext, error: VltavaError): boolean {
 
 type Prepare = (signal: AbortSignal) => Promise<void>
 
-interface PrepareOptions {
-  /** Must abort when the worker closes. */
-  readonly signal: AbortSignal
-  readonly onRetry: (state: RetryState) => void
-}
-
 /**
  * Resolves once `prepare` has succeeded, or the signal has aborted. `prepare` runs again after each forced recovery, because the recovered
  * metadata may lack the topics that the worker had created.
+ * @param signal must abort when the worker closes
  */
 export async function prepareWorker(
   client: ClientContext,
   prepare: Prepare,
-  options: PrepareOptions,
+  signal: AbortSignal,
+  onRetry: (state: RetryState) => void,
 ): Promise<void> {
-  const { signal } = options
-  await repeatThroughOutage(client, prepare, options)
+  await repeatThroughOutage(client, prepare, signal, onRetry)
   if (signal.aborted) return
   let recoveryCount = knownRecoveryCount(client)
   const stopListening = client.metadata.onUpdate(() => {
     if (knownRecoveryCount(client) === recoveryCount) return
     recoveryCount = knownRecoveryCount(client)
     // If a topic stays missing, the worker reports that when it needs the topic.
-    repeatThroughOutage(client, prepare, { signal, onRetry: () => {} }).catch(() => {})
+    repeatThroughOutage(client, prepare, signal, () => {}).catch(() => {})
   })
   signal.addEventListener('abort', stopListening)
 }
@@ -55,7 +50,8 @@ export async function prepareWorker(
 async function repeatThroughOutage(
   client: ClientContext,
   prepare: Prepare,
-  { signal, onRetry }: PrepareOptions,
+  signal: AbortSignal,
+  onRetry: (state: RetryState) => void,
 ): Promise<void> {
   const { clock, random } = client.environment
   const abort = new CallAbort(client.abortListeners, signal, 'worker')

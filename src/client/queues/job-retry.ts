@@ -45,7 +45,7 @@ export function withRetryHeader(
 }
 
 /** Any producer can set the header, so whatever is invalid in it is left to the queue's policy. */
-export function retryOf({ headers }: Pick<ConsumerRecord, 'headers'>): JobRetry {
+export function retryOf({ headers }: ConsumerRecord): JobRetry {
   const value = headers.findLast(({ key }) => key === RETRY_HEADER)?.value
   if (!value) return {}
   try {

@@ -94,6 +94,7 @@ export class QueueConsumer {
         if (!this.#pool.isStarting) this.#loop.wake()
       },
       wakeAt: (dueMs) => this.#loop.wakeAt(dueMs),
+      dial: (broker) => this.#loop.dial(broker),
       renewDueLocks: () => this.#fetcher.renewDueLocks(),
       fail: (error) => this.fail(error),
     }
@@ -101,13 +102,7 @@ export class QueueConsumer {
     this.#membership = new QueueMembership(this.#context, (jobs) => this.#fetcher.cancel(jobs))
     this.#partitions = new QueuePartitions(this.#context)
     this.#pool = new HandlerPool(this.#context)
-    this.#fetcher = new ShareFetcher(this.#context, {
-      membership: this.#membership,
-      partitions: this.#partitions,
-      pool: this.#pool,
-      gate,
-      dial: (broker) => this.#loop.dial(broker),
-    })
+    this.#fetcher = new ShareFetcher(this.#context, this.#membership, this.#partitions, this.#pool, gate)
     this.#createdAtMs = clock.monotonicMs()
     this.#stallCheckAtMs = this.#createdAtMs + STALLED_AFTER_MS
     this.#loop.wakeAt(this.#stallCheckAtMs)
@@ -217,12 +212,9 @@ export class QueueConsumer {
       const terms = await options.prepare(signal)
       this.#terms ??= terms
     }
-    await prepareWorker(client, prepare, {
-      signal: this.#closing.signal,
-      onRetry: (state) => {
-        this.#prepareRetryState = state
-        this.#loop.wake()
-      },
+    await prepareWorker(client, prepare, this.#closing.signal, (state) => {
+      this.#prepareRetryState = state
+      this.#loop.wake()
     })
     if (this.isClosing) return
     this.#isPrepared = true

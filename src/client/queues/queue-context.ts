@@ -5,6 +5,7 @@ import type { Log } from '../../base/log.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { QueueOptions, QueueStart, ResettableOption } from '../../model/queues/queue-policy.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
+import type { BrokerView } from '../cluster/cluster-view.ts'
 import type { RetryState } from '../cluster/retry.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { Stall } from '../groups/group-options.ts'
@@ -76,6 +77,8 @@ export interface QueueContext {
   readonly wake: () => void
   /** Schedules a run no later than this monotonic time. */
   readonly wakeAt: (dueMs: number) => void
+  /** Connects to the broker, and then schedules a run. */
+  readonly dial: (broker: BrokerView) => void
   /** Sends the renewals that are due, without waiting for a timer, which cannot fire while handlers compute one after another. */
   readonly renewDueLocks: () => void
   /** Closes the consumer with a fatal error. */

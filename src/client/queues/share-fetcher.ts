@@ -106,17 +106,12 @@ interface Candidate {
   readonly target: FetchTarget
 }
 
-interface ShareFetcherParts {
-  readonly membership: QueueMembership
-  readonly partitions: QueuePartitions
-  readonly pool: HandlerPool
-  readonly gate: LastAttemptGate
-  readonly dial: (broker: BrokerView) => void
-}
-
 export class ShareFetcher {
   readonly #context: QueueContext
-  readonly #parts: ShareFetcherParts
+  readonly #membership: QueueMembership
+  readonly #partitions: QueuePartitions
+  readonly #pool: HandlerPool
+  readonly #gate: LastAttemptGate
   readonly #losses: LockLosses
   readonly #earlyCancellations = new EarlyCancellations()
   readonly #sessions = new Map<NodeId, ShareSession>()
@@ -135,15 +130,24 @@ export class ShareFetcher {
   #turn = 0
   #isClosed = false
 
-  constructor(context: QueueContext, parts: ShareFetcherParts) {
+  constructor(
+    context: QueueContext,
+    membership: QueueMembership,
+    partitions: QueuePartitions,
+    pool: HandlerPool,
+    gate: LastAttemptGate,
+  ) {
     this.#context = context
-    this.#parts = parts
+    this.#membership = membership
+    this.#partitions = partitions
+    this.#pool = pool
+    this.#gate = gate
     this.#losses = new LockLosses(context)
     this.#priorities = context.options.topics.some(({ priority }) => priority > 0)
       ? new PriorityTurns()
       : null
-    this.#gateMember = { context, pool: parts.pool }
-    parts.gate.add(this.#gateMember)
+    this.#gateMember = { context, pool }
+    gate.add(this.#gateMember)
   }
 
   get unconfirmedCount(): number {
@@ -153,14 +157,14 @@ export class ShareFetcher {
   }
 
   get awaitsTurn(): boolean {
-    return this.#lastAttempt === null && this.#parts.gate.isWaiting(this.#gateMember)
+    return this.#lastAttempt === null && this.#gate.isWaiting(this.#gateMember)
   }
 
   /** What keeps records from the worker although no request has failed, the most specific reason first. */
   waits(): readonly Wait[] {
     const blockages: Wait[] = []
     const waits: Wait[] = []
-    for (const { id, broker } of this.#parts.partitions.targets) {
+    for (const { id, broker } of this.#partitions.targets) {
       const leader = this.#leaders.get(id)
       if (leader?.blockage) blockages.push(leader.blockage)
       const detail = `Broker ${broker.brokerId} is late with its response to a fetch. "vltava queue describe" shows what it waits for; otherwise check the network and the client's quota.`
@@ -208,7 +212,6 @@ export class ShareFetcher {
    * acknowledged. Call it before `fetch`, and also while the consumer closes, because other consumers may be waiting for the turn.
    */
   serveLastAttempts(nowMs: number): void {
-    const { partitions, pool, gate } = this.#parts
     if (this.#lastAttempt !== null) {
       const { leader, fetch, delivery } = this.#lastAttempt
       // Until the acknowledgement has arrived, a crash would still make a dead letter of the record.
@@ -216,17 +219,17 @@ export class ShareFetcher {
         delivery !== undefined &&
         (delivery.status === 'open' || delivery.node.isQueued || delivery.lock.unconfirmedCount > 0)
       const isInProgress = isHeld || leader.fetches.has(fetch)
-      gate.update(this.#gateMember, isInProgress, nowMs)
+      this.#gate.update(this.#gateMember, isInProgress, nowMs)
       if (isInProgress) return
       this.#lastAttempt = null
     }
     let next: Candidate | null = null
-    for (const target of partitions.targets) {
+    for (const target of this.#partitions.targets) {
       const leader = this.#leaders.get(target.id)
       if (leader?.hasLastAttempts && (next === null || leader.lastTurn < next.leader.lastTurn))
         next = { leader, target }
     }
-    if (!gate.update(this.#gateMember, next !== null && pool.freeSlots > 0, nowMs)) return
+    if (!this.#gate.update(this.#gateMember, next !== null && this.#pool.freeSlots > 0, nowMs)) return
     const { leader, target } = next!
     if (!this.#canFetch(leader, nowMs)) return
     leader.lastTurn = ++this.#turn
@@ -240,10 +243,9 @@ export class ShareFetcher {
    * Among the targets of one priority that may have records, the one whose turn is longest ago gets a fetch for the free slots.
    */
   fetch(nowMs: number): void {
-    const { partitions, pool, gate } = this.#parts
-    const { targets, hasSingleLeader } = partitions
+    const { targets, hasSingleLeader } = this.#partitions
     this.#trackStarvation(nowMs)
-    const freeSlots = gate.pausesOthers ? 0 : pool.freeSlots - this.#reservedSlots(nowMs)
+    const freeSlots = this.#gate.pausesOthers ? 0 : this.#pool.freeSlots - this.#reservedSlots(nowMs)
     const candidates: Candidate[] = []
     // The most urgent priority (the lowest number) that may have records, but can take no further fetch until a response arrives.
     let busyPriority = Number.POSITIVE_INFINITY
@@ -258,7 +260,7 @@ export class ShareFetcher {
       if (freeSlots <= 0) {
         // Nothing reports the records that arrive from now on, so a less urgent target must not get the next slot unasked.
         if (this.#priorities !== null && current.length === 0) leader.hasMore = true
-        if (leader.expectsFetch && (pool.freeSlots <= 0 || gate.pausesOthers)) {
+        if (leader.expectsFetch && (this.#pool.freeSlots <= 0 || this.#gate.pausesOthers)) {
           leader.expectsFetch = false
           this.#send(leader, target, 0, 0)
         }
@@ -298,11 +300,10 @@ export class ShareFetcher {
   }
 
   dialFailed({ brokerId }: BrokerView, error: VltavaError): void {
-    const { partitions } = this.#parts
-    const failed = partitions.targets
+    const failed = this.#partitions.targets
       .filter(({ broker }) => broker.brokerId === brokerId)
       .flatMap(partitionsOf)
-    if (failed.length > 0) partitions.recordFailure(failed, brokerId, error)
+    if (failed.length > 0) this.#partitions.recordFailure(failed, brokerId, error)
   }
 
   endAcknowledgementDelays(): void {
@@ -312,34 +313,33 @@ export class ShareFetcher {
   /** Never rejects. */
   async close(): Promise<void> {
     this.#isClosed = true
-    this.#parts.gate.remove(this.#gateMember, this.#context.clock.monotonicMs())
+    this.#gate.remove(this.#gateMember, this.#context.clock.monotonicMs())
     await Promise.all([...this.#sessions.values()].map((session) => session.close()))
   }
 
   #acquire(candidates: readonly Candidate[], maxRecords: number): Fetch {
     const { leader, target } = candidates.reduce((a, b) => (b.leader.lastTurn < a.leader.lastTurn ? b : a))
     leader.lastTurn = ++this.#turn
-    return this.#send(leader, target, maxRecords, this.#parts.partitions.hasSingleLeader ? PARKED_WAIT_MS : 0)
+    return this.#send(leader, target, maxRecords, this.#partitions.hasSingleLeader ? PARKED_WAIT_MS : 0)
   }
 
   /** Whether a new worker still waits for its first probes. Otherwise the topic whose leader responds first would get all of its slots. */
   #awaitsFirstProbes(nowMs: number): boolean {
     this.#firstFetchAtMs ??= nowMs
     const endMs = this.#firstFetchAtMs + RESERVATION_MS
-    if (nowMs >= endMs || this.#parts.partitions.haveAllStarted) return false
+    if (nowMs >= endMs || this.#partitions.haveAllStarted) return false
     this.#context.wakeAt(endMs)
     return true
   }
 
   /** Notes when a slot is free and records wait, but no handler starts. That also detects stalls whose cause no broker reports. */
   #trackStarvation(nowMs: number): void {
-    const { partitions, pool, gate } = this.#parts
-    const { startedCount, waitingCount, freeSlots } = pool
-    const wantsRecords = freeSlots + waitingCount > 0 && !gate.pausesOthers
+    const { startedCount, waitingCount, freeSlots } = this.#pool
+    const wantsRecords = freeSlots + waitingCount > 0 && !this.#gate.pausesOthers
     // Without fetches, nothing would report the end of a blockage.
     if (!wantsRecords) for (const leader of this.#leaders.values()) leader.blockage = null
     const hasMore = ({ id }: FetchTarget): boolean => this.#leaders.get(id)?.hasMore === true
-    if (!wantsRecords || !(waitingCount > 0 || partitions.targets.some(hasMore))) this.#starved = null
+    if (!wantsRecords || !(waitingCount > 0 || this.#partitions.targets.some(hasMore))) this.#starved = null
     else if (this.#starved?.startedCount !== startedCount) this.#starved = { sinceMs: nowMs, startedCount }
   }
 
@@ -348,7 +348,7 @@ export class ShareFetcher {
    * all, the pool returns the excess.
    */
   #reservedSlots(nowMs: number): number {
-    const { targets, hasSingleLeader } = this.#parts.partitions
+    const { targets, hasSingleLeader } = this.#partitions
     let reservedSlots = 0
     for (const { openedAtMs, slots } of this.#windows) {
       if (nowMs >= openedAtMs + RESERVATION_MS) continue
@@ -373,7 +373,7 @@ export class ShareFetcher {
   }
 
   #hasBacklog(): boolean {
-    return this.#parts.partitions.targets.some(({ id }) => this.#leaders.get(id)?.hasBacklog)
+    return this.#partitions.targets.some(({ id }) => this.#leaders.get(id)?.hasBacklog)
   }
 
   /** How many slots to keep free for the watches. Jobs often arrive at several leaders together, so their records may be on the way. */
@@ -382,7 +382,7 @@ export class ShareFetcher {
     let count = 0
     for (const { fetches } of this.#leaders.values())
       for (const { maxRecords, maxWaitMs } of fetches) if (maxWaitMs > 0) count += maxRecords
-    return count < this.#parts.pool.freeSlots ? count : 0
+    return count < this.#pool.freeSlots ? count : 0
   }
 
   /** Returns null while connecting. */
@@ -390,15 +390,16 @@ export class ShareFetcher {
     const { brokerId } = broker
     const connection = this.#context.client.connections.connectedTo(broker)
     if (connection === null) {
-      this.#parts.dial(broker)
+      this.#context.dial(broker)
       return null
     }
-    const session = new ShareSession(this.#context, {
+    const session = new ShareSession(
+      this.#context,
       brokerId,
       connection,
-      member: this.#parts.membership.member,
-      losses: this.#losses,
-    })
+      this.#membership.member,
+      this.#losses,
+    )
     this.#sessions.set(brokerId, session)
     return session
   }
@@ -437,17 +438,15 @@ export class ShareFetcher {
 
   /** The size of a fetch's window. The windows of all leaders together must leave slots for the next fetches, which end them. */
   #windowRecords(): number {
-    const { pool, partitions } = this.#parts
     return this.#priorities === null
-      ? Math.max(0, Math.floor(pool.freeSlots / (partitions.targets.length + 1)))
+      ? Math.max(0, Math.floor(this.#pool.freeSlots / (this.#partitions.targets.length + 1)))
       : 0
   }
 
   /** The free slots to tell the leader of. A watch reserves no slot, so it reports all of them. */
   #slotsToReport({ target, maxRecords, maxWaitMs }: Fetch): number | undefined {
-    const { partitions, pool } = this.#parts
     if (target.needsProbe) return undefined
-    return maxWaitMs > 0 && !partitions.hasSingleLeader ? Math.max(1, pool.freeSlots) : maxRecords
+    return maxWaitMs > 0 && !this.#partitions.hasSingleLeader ? Math.max(1, this.#pool.freeSlots) : maxRecords
   }
 
   #send(
@@ -455,10 +454,10 @@ export class ShareFetcher {
     target: FetchTarget,
     maxRecords: number,
     maxWaitMs: number,
-    abandoned = this.#parts.gate.filter,
+    abandoned = this.#gate.filter,
   ): Fetch {
     const { client, clock, wake, wakeAt, fail } = this.#context
-    const { groupId, memberId } = this.#parts.membership.member
+    const { groupId, memberId } = this.#membership.member
     const windowRecords = maxRecords === 0 || abandoned === 'last-attempt' ? 0 : this.#windowRecords()
     const fetch = {
       target,
@@ -467,7 +466,7 @@ export class ShareFetcher {
       maxWaitMs,
       abandoned,
       sentAtMs: clock.monotonicMs(),
-      epochChangeCount: this.#parts.partitions.epochChangeCount,
+      epochChangeCount: this.#partitions.epochChangeCount,
       reservedSlots: maxRecords,
       turn: null,
     }
@@ -512,7 +511,6 @@ export class ShareFetcher {
 
   #handleResponse(leader: Leader, fetch: Fetch, response: FetchResponse): void {
     const { body, payload } = response
-    const { partitions } = this.#parts
     const { session } = leader
     const { target, maxRecords, maxWaitMs, sentAtMs } = fetch
     leader.fetches.delete(fetch)
@@ -522,7 +520,7 @@ export class ShareFetcher {
     const { failed, recordCount } = this.#takeRecords(leader, fetch, response, nowMs)
     fetch.turn?.settle(recordCount)
     leader.expectsFetch = body.expectsFetch === true
-    if (target.needsProbe) partitions.recordProbe(target, failed, body.hasMore)
+    if (target.needsProbe) this.#partitions.recordProbe(target, failed, body.hasMore)
     if (body.hasMore || target.key === leader.targetKey) leader.hasMore = body.hasMore
     leader.hasBacklog = leader.hasMore && (leader.hasBacklog || (maxRecords > 0 && maxWaitMs === 0))
     if (body.hasLastAttempts || target.key === leader.targetKey)
@@ -598,10 +596,9 @@ export class ShareFetcher {
   }
 
   #offer(fetch: Fetch, deliveries: readonly Delivery[]): void {
-    const { pool, gate } = this.#parts
     if (this.#lastAttempt?.fetch === fetch) {
       this.#lastAttempt.delivery ??= deliveries[0]
-      pool.offer(deliveries, () => true)
+      this.#pool.offer(deliveries, () => true)
       return
     }
     if (fetch.abandoned !== 'none')
@@ -609,7 +606,10 @@ export class ShareFetcher {
     // A late response must leave the slot that a last attempt has reserved.
     const last = this.#lastAttempt
     const keptSlots = last?.leader.fetches.has(last.fetch) ? 1 : 0
-    pool.offer(deliveries, ({ mayBeAbandoned }) => gate.admits(mayBeAbandoned) && pool.freeSlots > keptSlots)
+    this.#pool.offer(
+      deliveries,
+      ({ mayBeAbandoned }) => this.#gate.admits(mayBeAbandoned) && this.#pool.freeSlots > keptSlots,
+    )
   }
 
   #recordFailure(
@@ -620,8 +620,8 @@ export class ShareFetcher {
   ): void {
     if (this.#isClosed) return
     // The coordinator may have dropped the group or its subscription during an outage.
-    if (error.code === 'GROUP_ID_NOT_FOUND') this.#parts.membership.heartbeatNow()
-    this.#parts.partitions.recordFailure(failed, session.brokerId, error, dueMs)
+    if (error.code === 'GROUP_ID_NOT_FOUND') this.#membership.heartbeatNow()
+    this.#partitions.recordFailure(failed, session.brokerId, error, dueMs)
   }
 }
 

@@ -59,20 +59,18 @@ export class ShareSession {
 
   constructor(
     context: QueueContext,
-    parts: {
-      readonly brokerId: NodeId
-      readonly connection: Connection
-      readonly member: QueueMember
-      readonly losses: LockLosses
-    },
+    brokerId: NodeId,
+    connection: Connection,
+    member: QueueMember,
+    losses: LockLosses,
   ) {
-    this.brokerId = parts.brokerId
-    this.connection = parts.connection
-    this.losses = parts.losses
+    this.brokerId = brokerId
+    this.connection = connection
+    this.losses = losses
     this.#context = context
-    this.#member = parts.member
+    this.#member = member
     this.acknowledger = new Acknowledger(context, this)
-    this.#stopWatching = parts.connection.onClose(context.wake)
+    this.#stopWatching = connection.onClose(context.wake)
   }
 
   /**

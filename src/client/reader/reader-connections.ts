@@ -64,7 +64,7 @@ export class ReaderConnections {
     this.#environment = environment
     this.#settings = settings
     this.#view = view
-    this.#login = auth === null ? null : new ClientLogin(auth, { environment, timeoutMs })
+    this.#login = auth === null ? null : new ClientLogin(auth, environment, timeoutMs)
   }
 
   /** Like the full client, it also finds a broker by its id, since a bootstrap address may differ from the advertised one. */

@@ -88,7 +88,7 @@ export class RuledCluster {
     const auth = { user, password: PASSWORD }
     await this.root.admin.users.create({ name: user, password: PASSWORD, iterations: 4_096 })
     if (rights.length > 0) await this.root.admin.acls.add(rights.map((right) => ruleOf(user, right)))
-    const doors = await this.doors(this.broker, new ClientLogin(auth, { environment, ...PATIENT }))
+    const doors = await this.doors(this.broker, new ClientLogin(auth, environment, PATIENT.timeoutMs))
     await doors.kafka.call(saslHandshakeApi, 1, { mechanism: 'SCRAM-SHA-256' })
     await new ScramClient(environment.hashing, auth).prove(
       buildClientFirst(user, 'the-nonce-of-a-test'),
@@ -102,7 +102,7 @@ export class RuledCluster {
 
   async tokenDoors(token: string): Promise<Doors> {
     const { environment } = this.nodes
-    const doors = await this.doors(this.broker, new ClientLogin({ token }, { environment, ...PATIENT }))
+    const doors = await this.doors(this.broker, new ClientLogin({ token }, environment, PATIENT.timeoutMs))
     await doors.kafka.call(saslHandshakeApi, 1, { mechanism: 'OAUTHBEARER' })
     await doors.kafka.call(saslAuthenticateApi, 1, { authBytes: Buffer.from(buildOAuthBearerMessage(token)) })
     return doors
