@@ -3,8 +3,12 @@ import { attemptWithin, startCall } from '../../src/client/admin/admin-call.ts'
 import { jobName, parseJobName } from '../../src/client/admin/queues/queue-text.ts'
 import type { DeadLetter, DeadLetterPosition } from '../../src/client/browser.ts'
 import { Client } from '../../src/client/client.ts'
-import { CallAbort } from '../../src/client/common/abort.ts'
-import { type DeadLetterCall, findTopic, startScan } from '../../src/client/dead-letters/letter-scan.ts'
+import {
+  type DeadLetterCall,
+  findTopic,
+  startLetterCall,
+  startScan,
+} from '../../src/client/dead-letters/letter-scan.ts'
 import { requireAllLetters } from '../../src/client/dead-letters/replay-result.ts'
 import { lettersOfJob, type TimedAddress } from '../../src/client/typed/jobs/job-copies.ts'
 import { VltavaError } from '../../src/model/errors.ts'
@@ -46,12 +50,13 @@ export function attemptLetterCall<Result>(
   const context = Client.contextOf(client)
   const name = 'the search for dead letters'
   return attemptWithin(startCall(context, {}, name), timeoutMs, (_, signal) =>
-    read({
-      context,
-      admin: client.admin,
-      read: (options) => client.read(options),
-      abort: new CallAbort(context.abortListeners, signal, name),
-    }),
+    read(
+      startLetterCall(
+        { context, admin: client.admin, read: (options) => client.read(options) },
+        signal,
+        name,
+      ),
+    ),
   )
 }
 

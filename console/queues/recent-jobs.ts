@@ -137,10 +137,10 @@ async function readPage(
   partition: TopicPartition,
   offsets: OffsetPage,
 ): Promise<{ readonly statuses: readonly JobStatus[]; readonly hasLargeRecords: boolean }> {
-  const oldest = await fetchStatuses(call, queue, partition, { key: null, offsets })
+  const oldest = await fetchStatuses(call, queue, partition, null, offsets)
   if (oldest.length === offsets.length) return { statuses: oldest, hasLargeRecords: false }
   const rest = offsets.slice(Math.max(oldest.length, offsets.length - oldest.length))
-  const newest = await fetchStatuses(call, queue, partition, { key: null, offsets: rest })
+  const newest = await fetchStatuses(call, queue, partition, null, rest)
   return { statuses: [...oldest, ...newest], hasLargeRecords: true }
 }
 

@@ -150,7 +150,7 @@ export class Client {
     options: QueueWorkerOptions<TopicValue<T>, TopicKey<T>, Result> = {},
   ): QueueWorker {
     const client = this.#topicClient
-    return startQueueWorker(client, Topic.formatsOf(client, topics), { group, handler, options })
+    return startQueueWorker(client, Topic.formatsOf(client, topics), group, handler, options)
   }
 
   /**
@@ -224,11 +224,9 @@ export class Client {
   ): Consumer | GroupConsumer {
     this.#checkOpen()
     if (isForGroupConsumer(options)) return this.#createGroupConsumer(resolveGroupOptions(options), session)
-    const consumer = new Consumer(this.#context, {
-      options: resolveConsumerOptions(options),
-      session,
-      onClosed: (closed) => this.#consumers.delete(closed),
-    })
+    const consumer = new Consumer(this.#context, resolveConsumerOptions(options), session, (closed) =>
+      this.#consumers.delete(closed),
+    )
     if (!consumer.isClosed) this.#consumers.add(consumer)
     return consumer
   }
@@ -270,13 +268,9 @@ export class Client {
   ): GroupConsumer {
     if (this.#closing !== null) throw closedError('client')
     requireOwnRequest(this.#context)
-    const consumer = new GroupConsumer(this.#context, {
-      options,
-      session,
-      onClosed: (closed) => {
-        this.#groupConsumers.delete(closed)
-        onClosed?.()
-      },
+    const consumer = new GroupConsumer(this.#context, options, session, (closed) => {
+      this.#groupConsumers.delete(closed)
+      onClosed?.()
     })
     if (!consumer.isClosed) this.#groupConsumers.add(consumer)
     return consumer

@@ -12,6 +12,7 @@ import type { BrokerView } from '../cluster/cluster-view.ts'
 import { COORDINATOR_TIMEOUT_MS } from '../cluster/coordinator.ts'
 import { CallAbort, SIGNAL_OPTION } from '../common/abort.ts'
 import {
+  callbackOption,
   customOption,
   integerOption,
   isNonNegativeInteger,
@@ -59,11 +60,7 @@ export const FILTER_OPTION = customOption<string | null>({
 })
 
 export function listenerOption<T>(): Option<((progress: T) => void) | null> {
-  return customOption<((progress: T) => void) | null>({
-    fallback: null,
-    allowed: 'a function or null',
-    check: (value) => value === null || typeof value === 'function',
-  })
+  return callbackOption()
 }
 
 export function throwIfInvalidArgument(problem: string | null, call: string): void {

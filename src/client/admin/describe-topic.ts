@@ -7,7 +7,12 @@ import { describeKeyCheck } from '../../model/key-check.ts'
 import { type Call, fetchTopic, type TopicSnapshot, toBroker } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { type BrokerView, leaderOf, type PartitionView } from '../cluster/cluster-view.ts'
-import { type OffsetResults, type PartitionOffsets, queryOffsets } from '../cluster/partition-offsets.ts'
+import {
+  endOffsetQueries,
+  type OffsetResults,
+  type PartitionOffsets,
+  queryOffsets,
+} from '../cluster/partition-offsets.ts'
 import { retryAction } from '../cluster/retry.ts'
 import { requireTopicName } from '../common/options.ts'
 import { startCall, type TimeoutOptions } from './admin-call.ts'
@@ -154,8 +159,7 @@ export async function describeTopic(
 }
 
 async function endOffsets(call: Call, snapshot: TopicSnapshot): Promise<OffsetResults> {
-  const queries = snapshot.topic.partitions.map(({ partition }) => [partition, { type: 'latest' }] as const)
-  return queryOffsets(call, snapshot, new Map(queries), 'read_uncommitted')
+  return queryOffsets(call, snapshot, endOffsetQueries(snapshot.topic), 'read_uncommitted')
 }
 
 /** Whether an immediate metadata refresh may help, as when the broker is no longer the leader. */

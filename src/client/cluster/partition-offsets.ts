@@ -35,6 +35,11 @@ type Shift = Infer<typeof shiftSchema> & { readonly type: 'shift' }
 type OffsetQueries = ReadonlyMap<PartitionIndex, OffsetSpec | Shift>
 export type OffsetResults = ReadonlyMap<PartitionIndex, CountedOffsets | VltavaError>
 
+/** The queries for the end offsets of all partitions. */
+export function endOffsetQueries({ partitions }: TopicView): OffsetQueries {
+  return new Map(partitions.map(({ partition }) => [partition, { type: 'latest' }]))
+}
+
 /**
  * Queries the partition leaders, without retries. Rejects only with ABORTED: each partition gets offsets or an error. A leader reads only so
  * much for one request, so a long count of records takes several. They may use half of the call's time, and the result is then an estimate.

@@ -65,6 +65,11 @@ export function customOption<T>(
   return { ...option, fallback: { value: option.fallback } }
 }
 
+export function callbackOption<Callback>(): Option<Callback | null> {
+  const check = (value: unknown): boolean => value === null || typeof value === 'function'
+  return customOption({ fallback: null, allowed: 'a function or null', check })
+}
+
 /** An object of options that another call validates. `excluded` names those that the outer call sets itself. */
 export function nestedOptions<T extends object>(excluded: readonly string[]): Option<Partial<T>> {
   return customOption<Partial<T>>({

@@ -5,11 +5,11 @@ import { ISOLATION_LEVELS } from '../../model/transactions.ts'
 import { isStartPositions, START_POSITION_HINT, type StartPositions } from '../cluster/start-position.ts'
 import { SIGNAL_OPTION } from '../common/abort.ts'
 import {
+  callbackOption,
   choiceOption,
   customOption,
   integerOption,
   isNonNegativeInteger,
-  type Option,
 } from '../common/options.ts'
 import { KEYS_OPTION } from '../reads/key-filter.ts'
 
@@ -36,11 +36,6 @@ const isPartitions = (value: unknown): boolean =>
     value.length > 0 &&
     new Set(value).size === value.length &&
     value.every(isNonNegativeInteger))
-
-export function callbackOption<Callback>(): Option<Callback | null> {
-  const check = (value: unknown): boolean => value === null || typeof value === 'function'
-  return customOption({ fallback: null, allowed: 'a function or null', check })
-}
 
 export const ISOLATION_OPTION = choiceOption(ISOLATION_LEVELS, 'read_committed')
 

@@ -3,12 +3,6 @@ import type { VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TokenPositions } from '../reads/token-positions.ts'
 import type { FetchOptions } from './consumer-options.ts'
-/** What the client passes to the constructor of a Consumer or GroupConsumer. */
-export interface ConsumerSetup<Options, Instance> {
-  readonly options: Options
-  readonly session: TokenPositions | null
-  readonly onClosed: (consumer: Instance) => void
-}
 
 /** What the parts of one Consumer or GroupConsumer share. */
 export interface ConsumerContext<Options extends FetchOptions = FetchOptions> {

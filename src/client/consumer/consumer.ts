@@ -31,7 +31,7 @@ import {
   TRANSACTION_WAIT_OPTION,
 } from '../reads/transaction-wait.ts'
 import type { ConsumerBatch } from './consumer-batch.ts'
-import type { ConsumerContext, ConsumerSetup } from './consumer-context.ts'
+import type { ConsumerContext } from './consumer-context.ts'
 import { type ConsumerHealth, isStuck, partitionHealth } from './consumer-health.ts'
 import type { ResolvedConsumerOptions } from './consumer-options.ts'
 import { recreatedTopicError } from './fetch-rules.ts'
@@ -91,7 +91,9 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   /** Internal; use `client.consumer()`. */
   constructor(
     client: ClientContext,
-    { options, session, onClosed }: ConsumerSetup<ResolvedConsumerOptions, Consumer>,
+    options: ResolvedConsumerOptions,
+    session: TokenPositions | null,
+    onClosed: (consumer: Consumer) => void,
   ) {
     const keys = encodeFilterKeys(options, client.environment.cpu)
     if (keys !== undefined && options.causal) {

@@ -4,19 +4,19 @@ import { checkGroupId } from '../../model/group-names.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { deadLetterTopicName } from '../../model/queues/dead-letter-format.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
+import { FILTER_OPTION } from '../admin/admin-call.ts'
 import { SIGNAL_OPTION } from '../common/abort.ts'
 import {
   booleanOption,
+  callbackOption,
   customOption,
   integerOption,
   isNonNegativeInteger,
-  type Option,
   type OptionsInput,
   type OptionTable,
   type ResolvedOptions,
   resolveOptions,
 } from '../common/options.ts'
-import { callbackOption } from '../consumer/basic-consumer-options.ts'
 
 /** Where a dead letter is in its dead-letter topic. */
 export interface DeadLetterPosition {
@@ -26,11 +26,6 @@ export interface DeadLetterPosition {
   readonly offset: Offset
 }
 
-function nameOption(): Option<string | null> {
-  const check = (value: unknown): boolean => value === null || typeof value === 'string'
-  return customOption({ fallback: null, allowed: 'text or null', check })
-}
-
 function isPosition(value: unknown): boolean {
   const { partition, offset } = (value ?? {}) as Partial<DeadLetterPosition>
   return isNonNegativeInteger(partition) && isNonNegativeInteger(offset)
@@ -38,11 +33,11 @@ function isPosition(value: unknown): boolean {
 
 export const SELECTION_OPTIONS = {
   /** The dead-letter topic. Default: the one that `deadLetter: true` creates for `topic` and `group`, which are then required. */
-  deadLetterTopic: nameOption(),
+  deadLetterTopic: FILTER_OPTION,
   /** Selects only the letters from this source topic. */
-  topic: nameOption(),
+  topic: FILTER_OPTION,
   /** Selects only the letters of this group. */
-  group: nameOption(),
+  group: FILTER_OPTION,
   /** Aborts the call, which then rejects with ABORTED. Default: none. */
   signal: SIGNAL_OPTION,
 } as const

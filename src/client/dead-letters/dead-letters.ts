@@ -11,9 +11,10 @@ import {
   hasDeadLetterPrefix,
   topicProgressGroup,
 } from '../../model/queues/dead-letter-format.ts'
+import { unlessCallEnded } from '../admin/admin-call.ts'
 import type { CountsByTopic, PendingLettersQuery } from '../admin/queues/queue-description.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
-import { type AbortOptions, CallAbort, SIGNAL_OPTION } from '../common/abort.ts'
+import { type AbortOptions, SIGNAL_OPTION } from '../common/abort.ts'
 import { resolveOptions } from '../common/options.ts'
 import { TRANSACTION_WAIT_MS } from '../reads/transaction-wait.ts'
 import {
@@ -41,6 +42,7 @@ import {
   type MaybeHeldBack,
   marksEndOffset,
   type ScannedPartition,
+  startLetterCall,
   startScan,
 } from './letter-scan.ts'
 import { type ReplayResult, requireAllLetters } from './replay-result.ts'
@@ -103,7 +105,7 @@ export class DeadLetters {
   /** Lists the topics whose name begins with `dlq.`, and any others that were replayed, with their counts. Sorted by name. ACLs can hide topics. */
   async topics(options: AbortOptions = {}): Promise<readonly DeadLetterTopicListing[]> {
     const { signal } = resolveOptions({ signal: SIGNAL_OPTION }, options, 'deadLetters.topics')
-    const call = this.#startCall(signal, 'deadLetters.topics')
+    const call = startLetterCall(this.#host, signal, 'deadLetters.topics')
     const topics = await call.abort.step(() => call.admin.listTopics())
     const groups = await listProgressGroups(call)
     const listings: DeadLetterTopicListing[] = []
@@ -112,9 +114,7 @@ export class DeadLetters {
       try {
         listings.push({ ...(await describeTopic(call, name, groups)), error: null })
       } catch (thrown) {
-        const error = toVltavaError(thrown)
-        if (error.code === 'ABORTED' || error.code === 'CLOSED') throw error
-        listings.push({ name, error })
+        listings.push({ name, error: unlessCallEnded(thrown) })
       }
     }
     return listings
@@ -126,7 +126,7 @@ export class DeadLetters {
    */
   async describe(options: DescribeDeadLettersOptions): Promise<DeadLetterTopicDescription> {
     const { deadLetterTopic, signal } = resolveSelection(SELECTION_OPTIONS, options, 'deadLetters.describe')
-    const call = this.#startCall(signal, 'deadLetters.describe')
+    const call = startLetterCall(this.#host, signal, 'deadLetters.describe')
     return await describeTopic(call, deadLetterTopic, await listProgressGroups(call))
   }
 
@@ -138,7 +138,7 @@ export class DeadLetters {
     const selection = resolveSelection(LIST_OPTIONS, options, 'deadLetters.list')
     const letters: DeadLetter[] = []
     let bytes = 0
-    const call = this.#startCall(selection.signal, 'deadLetters.list')
+    const call = startLetterCall(this.#host, selection.signal, 'deadLetters.list')
     const scan = await startListing(call, selection)
     for await (const letter of streamLetters(call, scan, selection)) {
       bytes += recordSizeBytes(letter)
@@ -153,7 +153,7 @@ export class DeadLetters {
   /** Like `list`, but reads any number of letters page by page, up to the end of the topic as it was at the start. */
   async *stream(options: StreamDeadLettersOptions): AsyncIterableIterator<DeadLetter> {
     const selection = resolveSelection(READ_OPTIONS, options, 'deadLetters.stream')
-    const call = this.#startCall(selection.signal, 'deadLetters.stream')
+    const call = startLetterCall(this.#host, selection.signal, 'deadLetters.stream')
     const scan = await startListing(call, selection)
     yield* streamLetters(call, scan, selection)
     requireAllLetters(scan.heldBack)
@@ -194,12 +194,8 @@ export class DeadLetters {
   }
 
   async #run(plan: ReplayPlan, name: string): Promise<ReplayResult> {
-    const call = this.#startCall(plan.signal, name)
+    const call = startLetterCall(this.#host, plan.signal, name)
     return await new ReplayRun(call, plan, await findDeadLetterTopic(call, plan.deadLetterTopic)).run()
-  }
-
-  #startCall(signal: AbortSignal | null, name: string): DeadLetterCall {
-    return { ...this.#host, abort: new CallAbort(this.#host.context.abortListeners, signal, name) }
   }
 }
 
@@ -208,7 +204,7 @@ export async function countPendingLetters(
   host: DeadLetterHost,
   { deadLetterTopic, group, topics, signal }: PendingLettersQuery,
 ): Promise<CountsByTopic> {
-  const call = { ...host, abort: new CallAbort(host.context.abortListeners, signal, 'queues.describe') }
+  const call = startLetterCall(host, signal, 'queues.describe')
   const counts = new Map(topics.map((topic) => [topic, 0]))
   try {
     const scan = await startScan(call, await findTopic(call, deadLetterTopic))
@@ -216,7 +212,7 @@ export async function countPendingLetters(
     const [only] = topics
     if (topics.length === 1 && deadLetterTopic === deadLetterTopicName(only!, group))
       return counts.set(only!, await countPending(scan))
-    return new Map([...counts, ...(await countPendingBySource(scan, { group, topics }))])
+    return new Map([...counts, ...(await countPendingBySource(scan, group, topics))])
   } catch (thrown) {
     if (toVltavaError(thrown).code === 'UNKNOWN_TOPIC_OR_PARTITION') return counts
     throw thrown
@@ -264,7 +260,7 @@ async function* streamLetters(
         call.context.environment.log.warn('dead-letters-expired', { deadLetterTopic, partition, expired })
       for (const letter of letters) {
         call.abort.throwIfAborted()
-        if ((all || letter.isPending) && isSelected(letter, selection)) yield letter
+        if ((all || letter.isPending) && isSelected(letter.source, selection)) yield letter
       }
     }
   }
@@ -355,7 +351,8 @@ async function countPending(scan: LetterScan): Promise<number> {
  */
 async function countPendingBySource(
   scan: LetterScan,
-  { group, topics }: { readonly group: string; readonly topics: readonly string[] },
+  group: string,
+  topics: readonly string[],
 ): Promise<ReadonlyMap<string, number>> {
   const counts = new Map<string, number>()
   let pagesLeft = SOURCE_COUNT_PAGES_MAX + scan.partitions.length

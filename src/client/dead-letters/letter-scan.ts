@@ -23,8 +23,8 @@ import { Call, fetchTopic } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { Coordinator } from '../cluster/coordinator.ts'
-import { fetchOffsets, type PartitionOffsets } from '../cluster/partition-offsets.ts'
-import type { CallAbort } from '../common/abort.ts'
+import { endOffsetQueries, fetchOffsets, type PartitionOffsets } from '../cluster/partition-offsets.ts'
+import { CallAbort } from '../common/abort.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { cachingTopicLookup, findErasedCopies, type TopicLookup } from '../keys/erasures.ts'
 import { type BlockedPartition, findBlockedPartitions } from '../reads/transaction-wait.ts'
@@ -56,6 +56,14 @@ export interface DeadLetterHost {
 
 export interface DeadLetterCall extends DeadLetterHost {
   readonly abort: CallAbort
+}
+
+export function startLetterCall(
+  { context, admin, read }: DeadLetterHost,
+  signal: AbortSignal | null,
+  name: string,
+): DeadLetterCall {
+  return { context, admin, read, abort: new CallAbort(context.abortListeners, signal, name) }
 }
 
 /**
@@ -173,7 +181,7 @@ export class LetterScan {
       const letters: DeadLetter[] = []
       const records = page.records.filter((record) => record.offset < to)
       const isWanted = (record: ConsumerRecord): boolean =>
-        selection === undefined || isSelected({ source: parseDeadLetter(record) }, selection)
+        selection === undefined || isSelected(parseDeadLetter(record), selection)
       const erased = await this.findErased(records.filter(isWanted))
       // The topic's own erasure markers are left out too. But if a handler has failed on a marker, the dead letter of that is kept.
       for (const record of records)
@@ -240,7 +248,7 @@ export class LetterScan {
 }
 
 /** A record that is no dead letter is in every selection, so that no filter hides it. */
-export function isSelected({ source }: Pick<DeadLetter, 'source'>, { topic, group }: Selection): boolean {
+export function isSelected(source: DeadLetterInfo | null, { topic, group }: Selection): boolean {
   return (
     source === null || ((topic ?? source.topic) === source.topic && (group ?? source.group) === source.group)
   )
@@ -281,11 +289,10 @@ export async function fetchStableOffsets(
 
 function fetchLogOffsets(
   call: DeadLetterCall,
-  { name, partitions }: TopicView,
+  topic: TopicView,
 ): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
-  const queries = new Map(partitions.map(({ partition }) => [partition, { type: 'latest' } as const]))
-  return fetchOffsets(clusterCall(call), name, {
-    queriesFor: () => queries,
+  return fetchOffsets(clusterCall(call), topic.name, {
+    queriesFor: () => endOffsetQueries(topic),
     isolation: 'read_uncommitted',
   })
 }

@@ -179,7 +179,7 @@ export class ReplayRun {
       const { source, isPending, offset } = letter
       const isWanted =
         source !== null &&
-        isSelected(letter, this.#plan) &&
+        isSelected(source, this.#plan) &&
         (single === null ? isPending : offset === single.offset)
       // A run that changes something holds the lock, so no other replay can finish the letter between this check and the commit.
       if (isWanted && !isPending && !again) return { steps, failure: alreadyDoneError(letter, action) }

@@ -11,7 +11,7 @@ import type { GroupDescription, GroupPartition } from '../admin/group-descriptio
 import { Call, fetchTopic } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS } from '../cluster/cluster-view.ts'
-import { queryOffsets } from '../cluster/partition-offsets.ts'
+import { endOffsetQueries, queryOffsets } from '../cluster/partition-offsets.ts'
 import { CallAbort } from '../common/abort.ts'
 import { requireOwnRequest } from '../common/environment.ts'
 import { closedError } from '../common/options.ts'
@@ -161,8 +161,8 @@ export class GroupWaits {
   async #fetchEnds(name: string): Promise<WaitTargets> {
     const call = new Call(this.#context)
     const snapshot = await fetchTopic(call, name)
-    const { topicId, partitions } = snapshot.topic
-    const queries = new Map(partitions.map(({ partition }) => [partition, { type: 'latest' } as const]))
+    const { topicId } = snapshot.topic
+    const queries = endOffsetQueries(snapshot.topic)
     const targets: PartitionPosition[] = []
     for (const [partition, result] of await queryOffsets(call, snapshot, queries)) {
       if (result instanceof VltavaError) throw result

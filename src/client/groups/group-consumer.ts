@@ -11,7 +11,7 @@ import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../model/limits.ts'
 import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { fetchOffsets } from '../cluster/partition-offsets.ts'
+import { endOffsetQueries, fetchOffsets } from '../cluster/partition-offsets.ts'
 import { parseSeekTarget } from '../cluster/start-position.ts'
 import { type AbortOptions, CallAbort, CHANGE_WAS_SENT, resolveSignal, signalOf } from '../common/abort.ts'
 import {
@@ -24,7 +24,6 @@ import {
 import type { ConsumerRecord, TopicPartition } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
 import type { ConsumerBatch } from '../consumer/consumer-batch.ts'
-import type { ConsumerSetup } from '../consumer/consumer-context.ts'
 import { ConsumerIterator, type IteratorSource } from '../consumer/record-delivery.ts'
 import { TokenPositions } from '../reads/token-positions.ts'
 import { OpenTransaction } from '../transactions/open-transaction.ts'
@@ -78,8 +77,12 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
   #removeAbortListener: (() => void) | null = null
 
   /** Internal; use `client.consumer()`. */
-  constructor(client: ClientContext, consumer: ConsumerSetup<ResolvedGroupOptions, GroupConsumer>) {
-    const { options, session } = consumer
+  constructor(
+    client: ClientContext,
+    options: ResolvedGroupOptions,
+    session: TokenPositions | null,
+    onClosed: (consumer: GroupConsumer) => void,
+  ) {
     const { clock, log } = client.environment
     this.#context = {
       client,
@@ -97,7 +100,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     this.#coordinator = new ConsumerCoordinator(this.#context, () => {
       this.#removeAbortListener?.()
       skipListening?.cancel()
-      consumer.onClosed(this)
+      onClosed(this)
     })
     this.#assignment = this.#coordinator.assignment
     const { signal } = options
@@ -357,8 +360,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     try {
       const offsets = await fetchOffsets(call, topic, {
         isolation: this.#context.options.isolation,
-        queriesFor: ({ partitions }) =>
-          new Map(partitions.map(({ partition }) => [partition, { type: 'latest' }])),
+        queriesFor: endOffsetQueries,
       })
       return [...offsets]
         .map(([partition, { highWatermark }]) => ({ topic, partition, offset: highWatermark }))

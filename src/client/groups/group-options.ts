@@ -9,6 +9,7 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import { isStartPosition, type StartPosition } from '../cluster/start-position.ts'
 import {
   booleanOption,
+  callbackOption,
   choiceOption,
   customOption,
   integerOption,
@@ -18,7 +19,6 @@ import {
   showValue,
 } from '../common/options.ts'
 import type { ConsumerRecord, TopicPartition } from '../common/records.ts'
-import { callbackOption } from '../consumer/basic-consumer-options.ts'
 import { CONSUMER_OPTIONS } from '../consumer/consumer-options.ts'
 import type { BatchLimits } from '../consumer/record-delivery.ts'
 import type { TransactionOptions } from '../transactions/transaction.ts'

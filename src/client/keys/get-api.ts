@@ -77,7 +77,7 @@ export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
   readonly #versions: Versions
   readonly #routing: ReadRoutingCache
 
-  constructor(context: ClientContext, { linearizable }: Pick<Lookup, 'linearizable'>) {
+  constructor(context: ClientContext, linearizable: boolean) {
     // A linearizable request costs the leader a round trip to each follower, which a larger request spreads over more calls.
     this.lingerCallsMin = linearizable ? 1 : Number.POSITIVE_INFINITY
     this.#context = context

@@ -24,56 +24,39 @@ export class KeyClient {
    * because `close` also ends their waits.
    */
   readonly accepted = new AcceptedWrites()
+  /** null until the first append. Its `pending` calls tell a topic's other writes what they must wait for. */
+  appends: KeyDispatcher<AppendItem, AppendReceipt> | null = null
+  /** Whether `close` has begun. Only the writes that are already accepted go on then. */
+  isClosing = false
   readonly #context: ClientContext
   readonly #waits = new Set<(error: VltavaError) => void>()
-  #appends: KeyDispatcher<AppendItem, AppendReceipt> | null = null
   #gets: KeyDispatcher<Lookup, FoundRecord | null> | null = null
   /** Separate, so that the read of an update or of a follower never waits for a leader's confirmation. */
   #linearizableGets: KeyDispatcher<Lookup, FoundRecord | null> | null = null
-  #isClosing = false
   #isClosed = false
 
   constructor(context: ClientContext) {
     this.#context = context
   }
 
-  /** Whether `close` has begun. Only the writes that are already accepted go on then. */
-  get isClosing(): boolean {
-    return this.#isClosing
-  }
-
-  hasAppends(topic: string): boolean {
-    return this.#appends?.pending.hasCalls(topic) ?? false
-  }
-
-  /**
-   * Resolves when the present appends with these order keys have ended; null if there are none. An order key stands for a record key, or
-   * for a partition in an append without one. Appends with the same order key are sent in order.
-   */
-  whenAppendsEnd(topic: string, orderKeys: Iterable<string>): Promise<unknown> | null {
-    return this.#appends?.pending.whenEnded(topic, orderKeys) ?? null
-  }
-
-  /** Whether the leader has last refused the appends with this order key because of an open transaction. */
-  waitsForTransaction(topic: string, orderKey: string): boolean {
-    return this.#appends?.pending.lastErrorOf(topic, orderKey)?.code === 'KEY_IN_TRANSACTION'
-  }
-
   append(item: AppendItem): Promise<AppendReceipt> {
     if (this.#isClosed) throw closedError('client')
     requireOwnRequest(this.#context)
-    this.#appends ??= new KeyDispatcher(this.#context, new AppendApi(this.#context))
-    return this.#appends.submit(item)
+    this.appends ??= new KeyDispatcher(this.#context, new AppendApi(this.#context))
+    return this.appends.submit(item)
   }
 
   get(lookup: Lookup): Promise<FoundRecord | null> {
     if (this.#isClosed) throw closedError('client')
     requireOwnRequest(this.#context)
     if (lookup.linearizable) {
-      this.#linearizableGets ??= new KeyDispatcher(this.#context, new GetApi(this.#context, lookup))
+      this.#linearizableGets ??= new KeyDispatcher(
+        this.#context,
+        new GetApi(this.#context, lookup.linearizable),
+      )
       return this.#linearizableGets.submit(lookup)
     }
-    this.#gets ??= new KeyDispatcher(this.#context, new GetApi(this.#context, lookup))
+    this.#gets ??= new KeyDispatcher(this.#context, new GetApi(this.#context, lookup.linearizable))
     return this.#gets.submit(lookup)
   }
 
@@ -113,12 +96,12 @@ export class KeyClient {
   async close(timeoutMs: number): Promise<void> {
     const { clock } = this.#context.environment
     const deadlineMs = clock.monotonicMs() + timeoutMs
-    this.#isClosing = true
+    this.isClosing = true
     if (!this.accepted.isEmpty) await settledWithin(clock, [this.accepted.drained()], timeoutMs)
     this.#isClosed = true
     for (const reject of this.#waits) reject(closedError('client'))
     await Promise.all([
-      this.#appends?.close(deadlineMs - clock.monotonicMs()),
+      this.appends?.close(deadlineMs - clock.monotonicMs()),
       this.#gets?.close(0),
       this.#linearizableGets?.close(0),
     ])

@@ -1,6 +1,6 @@
 // The producer that applications use, and its backpressure: while the buffer is full, calls wait here in the order of their arrival.
 //
-// A record takes this way:
+// A record takes this way. That of a typed topic comes from `Topic.send` (typed/topic.ts), which has run its codecs.
 // 1. `Producer.send` passes it to record-appender.ts, which encodes it (record-input.ts) and chooses its partition.
 // 2. accumulator.ts adds it to the last batch of that partition (producer-batch.ts).
 // 3. sender.ts takes the batch when it is due and flow-control.ts has room for it. It numbers the batch (idempotence.ts), and sends a

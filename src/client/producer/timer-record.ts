@@ -203,7 +203,7 @@ function resolveDueMs(at: Date | number, nowMs: number, call: string): number {
   return Math.ceil(dueMs)
 }
 
-export function requireTimerId(id: string, { cpu }: Pick<TimerEnvironment, 'cpu'>, call: string): string {
+export function requireTimerId(id: string, { cpu }: TimerEnvironment, call: string): string {
   if (typeof id !== 'string') throw invalidError(call, `the timer id must be text, got ${showValue(id)}`)
   const problem = timerIdValidationError(id, cpu.encodeUtf8(id).length)
   if (problem !== null) throw new VltavaError('INVALID_ARGUMENT', `${call}: ${problem}`)

@@ -1,10 +1,10 @@
 // The options of a table and of its calls.
 import type { VltavaError } from '../../model/errors.ts'
 import { SIGNAL_OPTION } from '../common/abort.ts'
-import type { Option, OptionsInput, ResolvedOptions } from '../common/options.ts'
+import { callbackOption, type Option, type OptionsInput, type ResolvedOptions } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { durationOption, sizeOption } from '../common/unit-options.ts'
-import { type ConsumerProblem, callbackOption } from '../consumer/basic-consumer-options.ts'
+import type { ConsumerProblem } from '../consumer/basic-consumer-options.ts'
 import { KEYS_OPTION } from '../reads/key-filter.ts'
 
 export const TABLE_CALL_OPTIONS = {

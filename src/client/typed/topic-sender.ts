@@ -1,5 +1,6 @@
-// The sends and timers of a typed topic. `TopicSender` encodes their records (codecs/record-encoder.ts), and passes them to a producer or a
-// transaction through the topic's WriteLine, which keeps them in the order of the calls even if a codec is async.
+// The bulk sends, timers and transactional sends of a typed topic, and each single send that `Topic.send` cannot pass straight to the
+// producer. `TopicSender` encodes their records (codecs/record-encoder.ts), and passes them to a producer or a transaction through the
+// topic's WriteLine, which keeps them in the order of the calls even if a codec is async.
 //
 // A write's `engine` names the path that it takes after the line. The line is *clear* for an engine if a write may go straight to it. A
 // `Schedule` is the timer id and the due time of one delayed send; the method `schedule` creates a recurring timer.
@@ -70,7 +71,7 @@ export interface ScheduleOptions<Key = string>
   readonly tx?: AnyTransaction | undefined
 }
 
-type PlainSendOptions = Omit<SendOptions<unknown>, 'tx'> & DelayOptions
+export type PlainSendOptions = Omit<SendOptions<unknown>, 'tx'> & DelayOptions
 
 type Given = OutgoingRecord<unknown, unknown>
 type BulkResult = Receipt[] | string[] | undefined
@@ -135,30 +136,8 @@ export class TopicSender {
     this.#keys = keys
   }
 
-  /**
-   * Resolves to a receipt, or to a timer id if the options have a delay, which the producer reads itself. It is not async, because a second
-   * promise for each record would cost a tenth of the throughput.
-   */
-  send(value: unknown, options: PlainSendOptions): Promise<Receipt | string> {
-    if (hasId(options)) return this.#keys.send(value, options)
-    try {
-      const isClear = this.#line.isClearFor('producer')
-      const record = encodeRecord(this.#format, value, options, null, !isClear)
-      const span = this.#client.tracing.startSend(this.#format.topic, null)
-      if (isClear && span === null && options.timeout === undefined && !isPromiseLike(record)) {
-        const { signal, delay, at, timerId } = options
-        return signal === undefined && !hasDelayOptions(options)
-          ? this.#line.producer.send(record)
-          : this.#line.producer.send(record, { signal, delay, at, timerId } as AbortOptions)
-      }
-      const sending = this.#sendInOrder(record, options, span)
-      return span === null ? sending : span.endAfter(sending)
-    } catch (thrown) {
-      return Promise.reject(toVltavaError(thrown))
-    }
-  }
-
-  async #sendInOrder(
+  /** For a send that cannot go straight to the producer. Resolves to a receipt, or to a timer id if the options have a delay. */
+  async sendInOrder(
     encoding: MaybeAsync<ProducerRecord>,
     options: PlainSendOptions,
     span: SendSpan | null,

@@ -21,9 +21,9 @@ export interface TopicTableOptions<Key = string> extends TableOptions<Key> {
 export function clientTableSource(
   format: TopicFormat,
   { context, createConsumer }: TopicClient,
-  given: Pick<TopicTableOptions, 'readFrom'>,
+  given: ReadFrom | undefined,
 ): TableSource {
-  const { readFrom } = resolveOptions({ readFrom: readFromOption() }, given, 'table')
+  const { readFrom } = resolveOptions({ readFrom: readFromOption() }, { readFrom: given }, 'table')
   const { environment, abortListeners } = context
   const lookUp: TableSource['lookUp'] = async (choose) => {
     let topic: TopicView | undefined

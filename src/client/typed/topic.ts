@@ -1,9 +1,11 @@
-// The public API of a typed topic, which is a topic together with the codecs of its keys and values. The class is a facade: sends are in
-// topic-sender.ts, `records()` in common/record-stream.ts, and most other methods in the folders keys/, jobs/ and workers/. The types
-// before the class let the compiler infer a call's result, or its handler's argument, from its options.
+// The public API of a typed topic, which is a topic together with the codecs of its keys and values. `send` encodes a plain record and
+// passes it to the producer. The other methods are a facade: further sends are in topic-sender.ts, `records()` in common/record-stream.ts,
+// and most others in the folders keys/, jobs/ and workers/. The types before the class let the compiler infer a call's result, or its
+// handler's argument, from its options.
 
+import { isPromiseLike } from '../../base/async/promises.ts'
 import type { Duration } from '../../base/units.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { CreatedTopic } from '../admin/create-topic.ts'
 import type { JobAddress } from '../admin/queues/job-calls.ts'
 import { LIST_TIMERS_OPTIONS, type ListTimersOptions, type TimerList } from '../admin/timer-admin.ts'
@@ -18,7 +20,7 @@ import {
   showValue,
 } from '../common/options.ts'
 import { resolveWithDurations } from '../common/unit-options.ts'
-import { ONE_OPTIONS_OBJECT } from '../common/write-options.ts'
+import { hasDelayOptions, ONE_OPTIONS_OBJECT } from '../common/write-options.ts'
 import type { Consumer } from '../consumer/consumer.ts'
 import { CONSUMER_OPTIONS } from '../consumer/consumer-options.ts'
 import {
@@ -31,8 +33,8 @@ import type { ErasureStatus } from '../keys/erasures.ts'
 import { Producer } from '../producer/producer.ts'
 import { loadTable, type Table } from '../table/table.ts'
 import { trackIn } from '../transactions/pending-writes.ts'
-import { RecordDecoder, type TypedRecord } from './codecs/record-decoder.ts'
-import type { OutgoingRecord, SendOptions } from './codecs/record-encoder.ts'
+import type { TypedRecord } from './codecs/record-decoder.ts'
+import { encodeRecord, hasId, type OutgoingRecord } from './codecs/record-encoder.ts'
 import { withStoredForm } from './codecs/stored-form.ts'
 import { CODEC_OPTIONS, type TopicCodecs, type TopicFormat, topicFormat } from './codecs/topic-codecs.ts'
 import { RecordStream, type RecordsOptions } from './common/record-stream.ts'
@@ -65,29 +67,25 @@ import type {
   SendResult,
   TimerCallOptions,
 } from './send-types.ts'
-import { type ScheduleOptions, TopicSender } from './topic-sender.ts'
+import { type PlainSendOptions, type ScheduleOptions, TopicSender } from './topic-sender.ts'
 import { clientTableSource, type TopicTableOptions } from './topic-table.ts'
-import {
-  type BatchContext,
-  createBatchDeliver,
-  type ExactlyOnceBatchContext,
-  type ExactlyOnceBatchHandler,
+import type {
+  BatchContext,
+  ExactlyOnceBatchContext,
+  ExactlyOnceBatchHandler,
 } from './workers/batch-handler.ts'
 import { type QueueWorker, startQueueWorker } from './workers/queue-worker.ts'
 import type { QueueHandler, ResultHandler } from './workers/queue-worker-handler.ts'
 import type { QueueWorkerOptions } from './workers/queue-worker-options.ts'
 import { Worker } from './workers/worker.ts'
 import {
-  createDeliver,
   type ExactlyOnceHandler,
   type ExactlyOnceRecord,
   requireHandler,
-  type WorkerContext,
   type WorkerRecord,
 } from './workers/worker-handler.ts'
 import {
   type BatchWorkerOptions,
-  type ResolvedWorkerOptions,
   requireGroupName,
   resolveBatchOptions,
   resolveWorkerOptions,
@@ -253,6 +251,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
   readonly name: string
   readonly #client: TopicClient
   readonly #format: TopicFormat
+  readonly #line: WriteLine
   readonly #keys: TopicKeys
   readonly #sender: TopicSender
 
@@ -266,9 +265,9 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
     this.name = name
     this.#client = client
     this.#format = withStoredForm(topicFormat(name, codecs), client.context.environment.clock)
-    const line = new WriteLine(client, name, producer)
-    this.#keys = new TopicKeys(client, this.#format, line)
-    this.#sender = new TopicSender(client, this.#format, line, this.#keys)
+    this.#line = new WriteLine(client, name, producer)
+    this.#keys = new TopicKeys(client, this.#format, this.#line)
+    this.#sender = new TopicSender(client, this.#format, this.#line, this.#keys)
   }
 
   /**
@@ -294,17 +293,33 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
     // At most one. `Inferred` says why this is a rest parameter.
     ...options: SendArgument<KeyInput, Given, Fields>[]
   ): Promise<SendResult<OrFields<Given, Fields>>>
+  // Not async, because a second promise for each record would cost a tenth of the throughput.
   send(
     value: ValueInput,
-    options: Omit<SendOptions<KeyInput>, 'tx'> & { readonly tx?: unknown } = {},
+    options: PlainSendOptions & { readonly tx?: unknown } = {},
     extra?: unknown,
   ): Promise<unknown> {
     const tx = options?.tx
     const refusal = refuseExtraArgument(extra, 'send', ONE_OPTIONS_OBJECT, tx)
     if (refusal !== null) return refusal
-    return tx === undefined
-      ? this.#sender.send(value, options)
-      : this.#sender.sendInTransaction(tx, value, options)
+    if (tx !== undefined) return this.#sender.sendInTransaction(tx, value, options)
+    if (hasId(options)) return this.#keys.send(value, options)
+    try {
+      // The line is clear unless this record may have to wait for an earlier write of the topic.
+      const isClear = this.#line.isClearFor('producer')
+      const record = encodeRecord(this.#format, value, options, null, !isClear)
+      const span = this.#client.tracing.startSend(this.#format.topic, null)
+      if (isClear && span === null && options.timeout === undefined && !isPromiseLike(record)) {
+        const { signal, delay, at, timerId } = options
+        return signal === undefined && !hasDelayOptions(options)
+          ? this.#line.producer.send(record)
+          : this.#line.producer.send(record, { signal, delay, at, timerId } as AbortOptions)
+      }
+      const sending = this.#sender.sendInOrder(record, options, span)
+      return span === null ? sending : span.endAfter(sending)
+    } catch (thrown) {
+      return Promise.reject(toVltavaError(thrown))
+    }
   }
 
   /**
@@ -465,8 +480,8 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
     handler: ExactlyOnceHandler<Value, Key>,
     options: WorkerOptions<Value, Key> = {},
   ): Worker {
-    const worker = this.#workerContext(resolveWorkerOptions(this.name, group, options as WorkerOptions))
-    return new Worker(worker, createDeliver(worker, requireHandler(handler, 'consume')))
+    const resolved = resolveWorkerOptions(this.name, group, options as WorkerOptions)
+    return new Worker(this.#client, this.#format, resolved, requireHandler(handler, 'consume'))
   }
 
   /**
@@ -485,12 +500,8 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
     handler: ExactlyOnceBatchHandler<Value, Key>,
     options: BatchWorkerOptions<Value, Key> = {},
   ): Worker {
-    const worker = this.#workerContext(resolveBatchOptions(this.name, group, options))
-    return new Worker(worker, createBatchDeliver(worker, requireHandler(handler, 'consumeBatches')))
-  }
-
-  #workerContext(options: ResolvedWorkerOptions): WorkerContext {
-    return { client: this.#client, options, decoder: new RecordDecoder(this.#format) }
+    const resolved = resolveBatchOptions(this.name, group, options)
+    return new Worker(this.#client, this.#format, resolved, requireHandler(handler, 'consumeBatches'))
   }
 
   /**
@@ -523,7 +534,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
     handler: WorkHandler<Value, Key, Result>,
     options: QueueWorkerOptions<Value, Key, Result> = {},
   ): QueueWorker {
-    return startQueueWorker(this.#client, [this.#format], { group, handler, options })
+    return startQueueWorker(this.#client, [this.#format], group, handler, options)
   }
 
   /**
@@ -536,7 +547,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
   ): Promise<Table<NonNullable<Value>, Key, NonNullable<ValueInput>, KeyInput>> {
     const { readFrom, ...rest } = requireObject(options, 'table')
     return await loadTable(
-      clientTableSource(this.#format, this.#client, { readFrom }),
+      clientTableSource(this.#format, this.#client, readFrom),
       rest,
       ({ key, value, signal, usesAppend }) =>
         usesAppend
@@ -572,7 +583,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
    * TOPIC_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED, INVALID_ARGUMENT, ABORTED, CLOSED
    */
   result<Result>(job: JobAddress | DelayedJob, options: ResultOptions<Result>): Promise<Result> {
-    return waitForResult({ client: this.#client, topic: this.name, job, options }) as Promise<Result>
+    return waitForResult(this.#client, this.name, job, options) as Promise<Result>
   }
 
   /**
@@ -582,7 +593,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
    * delayed; REQUEST_TIMED_OUT, GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED, INVALID_ARGUMENT, ABORTED, CLOSED
    */
   resultKey(job: JobAddress | DelayedJob, options: ResultKeyOptions): Promise<string> {
-    return findResultKey({ client: this.#client, topic: this.name, job, options })
+    return findResultKey(this.#client, this.name, job, options)
   }
 
   /** Internal. `vltava/http` checks request bodies with the topic's codecs. */

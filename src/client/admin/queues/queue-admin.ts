@@ -240,8 +240,9 @@ export class QueueAdmin {
    * UNKNOWN_TOPIC_OR_PARTITION, all also in a dry run; INVALID_GROUP_ID, INVALID_ARGUMENT
    */
   async reset(options: ResetQueueOptions): Promise<readonly QueuePartitionReset[]> {
-    const { queue, to, topics, dryRun, ...rest } = resolveQueueReset(options)
-    return await startCall(this.#context, rest, 'queues.reset').run(async (call) => {
+    const reset = resolveQueueReset(options)
+    const { queue, topics, dryRun, timeoutMs, signal } = reset
+    return await startCall(this.#context, { timeoutMs, signal }, 'queues.reset').run(async (call) => {
       const current = await fetchQueue(call, requireGroupId(queue, 'queues.reset')).then(
         ({ response }) => response,
         (error: unknown) => {
@@ -249,7 +250,7 @@ export class QueueAdmin {
           return { members: [], topics: [] }
         },
       )
-      const plan = await planQueueReset(call, { queue, to, topics, current })
+      const plan = await planQueueReset(call, reset, current)
       const partitions = plan.map(({ topicId, partition, startOffset }) => ({
         topicId,
         partition,

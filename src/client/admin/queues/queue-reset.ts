@@ -59,13 +59,10 @@ export function resolveQueueReset(input: ResetQueueOptions) {
   )
 }
 
-interface QueueResetRequest extends Pick<ReturnType<typeof resolveQueueReset>, 'queue' | 'to' | 'topics'> {
-  readonly current: DescribeQueueResponse
-}
-
 export async function planQueueReset(
   call: Call,
-  { queue, to, topics, current }: QueueResetRequest,
+  { queue, to, topics }: ReturnType<typeof resolveQueueReset>,
+  current: DescribeQueueResponse,
 ): Promise<readonly (QueuePartitionReset & Pick<PlannedOffsetReset, 'topicId'>)[]> {
   if (current.members.length > 0) {
     const detail = `Queue "${queue}" has active members (${current.members.length}), which may hold its records. Stop them first.`

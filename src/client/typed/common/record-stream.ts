@@ -9,6 +9,7 @@ import { namesOffset } from '../../cluster/start-position.ts'
 import { type AbortOptions, abortedError, SIGNAL_OPTION } from '../../common/abort.ts'
 import {
   booleanOption,
+  callbackOption,
   nestedOptions,
   type Option,
   type OptionsInput,
@@ -17,7 +18,7 @@ import {
 } from '../../common/options.ts'
 import type { ConsumerRecord } from '../../common/records.ts'
 import { resolveWithDurations, type WithDurations } from '../../common/unit-options.ts'
-import { BASIC_CONSUMER_OPTIONS, callbackOption } from '../../consumer/basic-consumer-options.ts'
+import { BASIC_CONSUMER_OPTIONS } from '../../consumer/basic-consumer-options.ts'
 import type { Consumer } from '../../consumer/consumer.ts'
 import type { BatchCursor, ConsumerBatch } from '../../consumer/consumer-batch.ts'
 import type { ConsumerOptions } from '../../consumer/consumer-options.ts'

@@ -189,7 +189,7 @@ export class WriteLine {
   #mayHold(engine: Engine): boolean {
     if (engine === 'timers' || engine === 'transaction') return false
     if (this.#hasHeldWrites) return true
-    if (engine === 'producer') return this.#client.keys.hasAppends(this.#topic)
+    if (engine === 'producer') return this.#client.keys.appends?.pending.hasCalls(this.#topic) ?? false
     return this.#producer !== null && !Producer.isEmpty(this.#producer)
   }
 
@@ -200,8 +200,10 @@ export class WriteLine {
     submit: () => Promise<void> | void,
   ): Promise<void> {
     const { keys, context } = this.#client
-    this.#held ??= new HeldWrites(context.environment.clock, (orderKey) =>
-      keys.waitsForTransaction(this.#topic, orderKey),
+    // A key waits for a transaction if the leader has last refused its appends because of one.
+    this.#held ??= new HeldWrites(
+      context.environment.clock,
+      (orderKey) => keys.appends?.pending.lastErrorOf(this.#topic, orderKey)?.code === 'KEY_IN_TRANSACTION',
     )
     const heldWrites = this.#held
     const { addresses, partitions } = this.#destinationsOf(records)
@@ -243,7 +245,8 @@ export class WriteLine {
     addresses: ReadonlyMap<string, KeyAddress>,
   ): Promise<unknown> | null {
     if (addresses.size === 0) return null
-    if (engine === 'producer') return this.#client.keys.whenAppendsEnd(this.#topic, addresses.keys())
+    if (engine === 'producer')
+      return this.#client.keys.appends?.pending.whenEnded(this.#topic, addresses.keys()) ?? null
     return this.#producer && Producer.flushKeys(this.#producer, this.#topic, [...addresses.values()])
   }
 

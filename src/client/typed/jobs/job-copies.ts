@@ -7,7 +7,6 @@ import { type DeadLetterInfo, retryTopicName } from '../../../model/queues/dead-
 import type { JobAddress } from '../../admin/queues/job-calls.ts'
 import { jobName } from '../../admin/queues/queue-text.ts'
 import { toLeader } from '../../cluster/call.ts'
-import { CallAbort } from '../../common/abort.ts'
 import {
   clusterCall,
   type DeadLetter,
@@ -15,10 +14,13 @@ import {
   type DeadLetterHost,
   fetchStableOffsets,
   findTopic,
+  startLetterCall,
   startScan,
 } from '../../dead-letters/letter-scan.ts'
 import { requireAllLetters } from '../../dead-letters/replay-result.ts'
 import { requireComplete, TRANSACTION_WAIT_MS } from '../../reads/transaction-wait.ts'
+
+const CALL_NAME = 'the search for a job'
 
 export type TimedAddress = JobAddress & { readonly timestampMs: number }
 
@@ -41,7 +43,8 @@ export async function findLetter(
   job: TimedAddress,
   topic: string,
 ): Promise<DeadLetterInfo | null> {
-  for await (const { source, isPending } of lettersOfJob(toDeadLetterCall(search), { ...search, job, topic }))
+  const call = startLetterCall(search.client, search.signal, CALL_NAME)
+  for await (const { source, isPending } of lettersOfJob(call, { ...search, job, topic }))
     if (isPending) return source
   return null
 }
@@ -75,7 +78,7 @@ export async function* lettersOfJob(
 
 /** The job's records in the retry topic of its queue, the oldest first. */
 export async function findReplays(search: JobSearch, job: TimedAddress): Promise<TimedAddress[]> {
-  const call = toDeadLetterCall(search)
+  const call = startLetterCall(search.client, search.signal, CALL_NAME)
   const topic = retryTopicName(job.topic, search.queue)
   const { logs, blocked } = await fetchStableOffsets(call, await findTopic(call, topic), TRANSACTION_WAIT_MS)
   requireComplete(blocked)
@@ -108,13 +111,4 @@ async function fetchCopies(
 
 function isCopyOf(source: DeadLetterInfo | null, queue: string, job: TimedAddress): boolean {
   return source?.group === queue && source.timestampMs === job.timestampMs && jobName(source) === jobName(job)
-}
-
-function toDeadLetterCall({ client: { context, admin, read }, signal }: JobSearch): DeadLetterCall {
-  return {
-    context,
-    admin,
-    read,
-    abort: new CallAbort(context.abortListeners, signal, 'the search for a job'),
-  }
 }

@@ -80,7 +80,7 @@ export async function* followJobs<Value, Key>(
   try {
     while (!sleeper.isStopped) {
       try {
-        yield* changesOf(context, followed, { queue, key, signal })
+        yield* changesOf(context, followed, queue, key, signal)
         if ([...followed].some(({ last }) => last === null)) continue
       } catch (thrown) {
         const error = toVltavaError(thrown)
@@ -99,13 +99,15 @@ export async function* followJobs<Value, Key>(
 async function* changesOf<Value>(
   context: ClientContext,
   followed: Set<Followed<Value>>,
-  { queue, key, signal }: AbortOptions & { readonly queue: string; readonly key: Uint8Array },
+  queue: string,
+  key: Uint8Array,
+  signal: AbortSignal | null,
 ): AsyncGenerator<JobUpdate<Value>, void> {
   for (const jobs of groupBy([...followed], ({ record }) => record.partition).values())
     while (jobs.length > 0) {
       const call = startCall(context, { signal }, 'followJobs')
       const offsets = jobs.map(({ record }) => record.offset)
-      for (const status of await fetchStatuses(call, queue, jobs[0]!.record, { key, offsets })) {
+      for (const status of await fetchStatuses(call, queue, jobs[0]!.record, key, offsets)) {
         const job = jobs.shift()!
         const { record, last } = job
         job.last = status

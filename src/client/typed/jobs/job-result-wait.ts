@@ -31,14 +31,13 @@ import { JOB_STATE_TEXTS, jobName } from '../../admin/queues/queue-text.ts'
 import { Call, fetchTopic } from '../../cluster/call.ts'
 import { type AbortOptions, CallAbort, SIGNAL_OPTION } from '../../common/abort.ts'
 import {
+  callbackOption,
   isNonNegativeInteger,
-  type OptionsInput,
   type ResolvedOptions,
   resolveOptions,
   showValue,
 } from '../../common/options.ts'
 import { durationOption, toMs } from '../../common/unit-options.ts'
-import { callbackOption } from '../../consumer/basic-consumer-options.ts'
 import { describeThrown } from '../../groups/dead-letter-producer.ts'
 import { isOutage } from '../../groups/outages.ts'
 import { isErasedResult } from '../../keys/erasures.ts'
@@ -84,6 +83,7 @@ const PLAIN_ID_WAIT_MAX_MS = 2_000
  */
 const POLL_MIN_MS = 100
 const POLL_MAX_MS = 3_000
+/** The first pause for a step that is expected to succeed within a few round trips. */
 const IMMINENT_POLL_MIN_MS = 2
 /** With many waits, each polls less often, so that a client makes about 200 polls a second. */
 const POLL_SPACING_MS = 5
@@ -126,13 +126,6 @@ export const RESULT_OPTIONS = {
   onProgress: callbackOption<(value: unknown) => unknown>(),
 } as const
 
-interface JobRequest {
-  readonly client: TopicClient
-  readonly topic: string
-  readonly job: unknown
-  readonly options: object
-}
-
 interface JobWait {
   readonly client: TopicClient
   readonly topic: string
@@ -142,11 +135,6 @@ interface JobWait {
   readonly signal: AbortSignal
   /** Gets the latest reason to keep waiting, for the message of a timeout. */
   readonly onWaiting: (reason: string) => void
-}
-
-interface PollOptions {
-  /** Whether the step is expected to succeed within a few round trips. */
-  readonly isImminent?: boolean
 }
 
 /** A result that was read. It is wrapped in an object, because the result itself can be null. */
@@ -159,11 +147,15 @@ interface Found {
 type ReadResult = (options: { readonly follow: boolean }) => Promise<Found | null>
 
 /** `topic.result()`: resolves to the result as soon as it is read, and the job's id, if any, has had time to become free. */
-export async function waitForResult(request: JobRequest): Promise<unknown> {
-  const named = requireJob(request.job, request.topic, 'result')
-  const given = request.options as OptionsInput<typeof RESULT_OPTIONS>
+export async function waitForResult(
+  client: TopicClient,
+  topic: string,
+  receipt: unknown,
+  given: object,
+): Promise<unknown> {
+  const named = requireJob(receipt, topic, 'result')
   const options = resolveOptions(RESULT_OPTIONS, given, { call: 'result', required: ['queue', 'results'] })
-  const { value } = await runWait(request, options, 'result', async (wait) => {
+  const { value } = await runWait(client, topic, options, 'result', async (wait) => {
     await poll(wait, (call) => describeResultsTopic(call, options.results.name))
     const job = await identifyJob(wait, named)
     const read = createResultReader(wait, job, options)
@@ -184,11 +176,12 @@ export async function waitForResult(request: JobRequest): Promise<unknown> {
 
 /** `job.result()`: waits until the job has ended, and then returns its result, or throws why there is none. */
 export async function waitForJob(
-  request: Pick<JobRequest, 'client' | 'topic'>,
+  client: TopicClient,
+  topic: string,
   resolveJob: () => Promise<JobQuery['job']>,
   options: ResolvedOptions<typeof RESULT_OPTIONS>,
 ): Promise<unknown> {
-  const { value } = await runWait(request, options, 'job.result', async (wait) => {
+  const { value } = await runWait(client, topic, options, 'job.result', async (wait) => {
     await poll(wait, (call) => describeResultsTopic(call, options.results.name))
     const named = await resolveJob()
     const first = await untilStatus(wait, named, ({ state }) => state !== 'delayed')
@@ -197,12 +190,12 @@ export async function waitForJob(
       first.receipt ?? ('offset' in named && typeof named.timestampMs === 'number' ? named : null)
     if (address === null) throw noResultError(first)
     const read = createResultReader(wait, await identifyJob(wait, address), options)
-    const untilFinished = (options?: PollOptions): Promise<JobStatus> =>
-      untilStatus(wait, address, ({ state }) => !isUnfinished(state), options)
+    const untilFinished = (firstPauseMs?: number): Promise<JobStatus> =>
+      untilStatus(wait, address, ({ state }) => !isUnfinished(state), firstPauseMs)
     const last = isUnfinished(first.state)
       ? await Promise.race([
           untilFinished(),
-          followKey(wait, read).then(() => untilFinished({ isImminent: true })),
+          followKey(wait, read).then(() => untilFinished(IMMINENT_POLL_MIN_MS)),
         ])
       : first
     const { found } = await poll(wait, async () => ({ found: await read({ follow: false }) }))
@@ -213,18 +206,22 @@ export async function waitForJob(
 }
 
 /** `topic.resultKey()`: the key under which the job's result is stored. */
-export async function findResultKey(request: JobRequest): Promise<string> {
-  const job = delayedJobId(request) ?? requireJob(request.job, request.topic, 'resultKey')
-  const given = request.options as OptionsInput<typeof RESULT_KEY_OPTIONS>
+export async function findResultKey(
+  client: TopicClient,
+  topic: string,
+  receipt: unknown,
+  given: object,
+): Promise<string> {
+  const job = delayedJobId(client, topic, receipt) ?? requireJob(receipt, topic, 'resultKey')
   const options = resolveOptions(RESULT_KEY_OPTIONS, given, { call: 'resultKey', required: ['queue'] })
-  const identity = await runWait(request, options, 'resultKey', async (wait) =>
+  const identity = await runWait(client, topic, options, 'resultKey', async (wait) =>
     identifyJob(wait, 'offset' in job || 'timerId' in job ? job : await untilPublished(wait, job)),
   )
   return jobKey(options.queue, identity)
 }
 
-/** null unless the request has the receipt of a delayed send. */
-function delayedJobId({ client, topic, job }: JobRequest): JobId | null {
+/** null unless `job` is the receipt of a delayed send. */
+function delayedJobId(client: TopicClient, topic: string, job: unknown): JobId | null {
   const receipt = Object(job)
   if (!isDelayedPart(receipt.delayed)) return null
   requireReceiptOf(topic, receipt, 'resultKey')
@@ -262,7 +259,8 @@ function requireReceiptOf(topic: string, receipt: { readonly topic?: unknown }, 
 }
 
 async function runWait<T extends object>(
-  { client, topic }: Pick<JobRequest, 'client' | 'topic'>,
+  client: TopicClient,
+  topic: string,
   options: ResolvedOptions<typeof RESULT_KEY_OPTIONS>,
   method: string,
   run: (wait: JobWait) => Promise<T>,
@@ -289,13 +287,9 @@ async function runWait<T extends object>(
 async function poll<T>(
   wait: JobWait,
   step: (call: Call) => Promise<T | null>,
-  { isImminent = false }: PollOptions = {},
+  firstPauseMs: number = POLL_MIN_MS,
 ): Promise<T> {
-  for (
-    let pauseMs = isImminent ? IMMINENT_POLL_MIN_MS : POLL_MIN_MS;
-    ;
-    pauseMs = Math.min(2 * pauseMs, POLL_MAX_MS)
-  ) {
+  for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(2 * pauseMs, POLL_MAX_MS)) {
     try {
       const result = await step(wait.call.renewed(wait.client.context.settings.requestTimeoutMs))
       if (result !== null) return result
@@ -488,7 +482,7 @@ function untilStatus(
   wait: JobWait,
   named: JobQuery['job'],
   isDone: (status: JobStatus) => boolean,
-  options?: PollOptions,
+  firstPauseMs?: number,
 ): Promise<JobStatus> {
   let job = named
   const step = async (call: Call): Promise<JobStatus | null> => {
@@ -497,7 +491,7 @@ function untilStatus(
     wait.onWaiting(`Its state is "${found.status.state}".`)
     return isDone(found.status) ? found.status : null
   }
-  return poll(wait, step, options)
+  return poll(wait, step, firstPauseMs)
 }
 
 /**
@@ -522,7 +516,7 @@ function untilIdIsFree(wait: JobWait, job: JobAddress): Promise<true | VltavaErr
       return error
     }
   }
-  return poll(wait, step, { isImminent: true })
+  return poll(wait, step, IMMINENT_POLL_MIN_MS)
 }
 
 /**

@@ -178,7 +178,8 @@ export async function fetchStatuses(
   call: Call,
   queue: string,
   target: TopicPartition,
-  { key, offsets }: Pick<RequestOf<typeof findJobs>, 'key' | 'offsets'>,
+  key: Uint8Array | null,
+  offsets: readonly Offset[],
 ): Promise<JobStatus[]> {
   const request = { key, id: null, offsets: offsets.slice(0, JOB_PAGE_MAX) }
   const { jobs } = await atJobLeader(call, queue, target, (send, id) => send(findJobs, { ...id, ...request }))
@@ -242,7 +243,7 @@ async function fetchReplayStates(
     const unread = group.toSorted((a, b) => a.offset - b.offset)
     while (unread.length > 0) {
       const offsets = unread.map(({ offset }) => offset)
-      for (const { state, receipt } of await fetchStatuses(call, queue, unread[0]!, { key: null, offsets })) {
+      for (const { state, receipt } of await fetchStatuses(call, queue, unread[0]!, null, offsets)) {
         const replay = unread.shift()!
         states.set(replay, receipt?.timestampMs === replay.timestampMs ? state : 'unknown')
       }

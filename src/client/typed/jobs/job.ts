@@ -151,9 +151,9 @@ export class Job {
     >
     if (queue !== this.#queue) refuseOptions({ queue }, signature.call, 'Give it to topic.job().')
     const given = { ...rest, queue }
-    const request = { client: this.#client, topic: this.#job.topic }
     return (await waitForJob(
-      request,
+      this.#client,
+      this.#job.topic,
       async () => (await this.#query(options)).job,
       resolveOptions(RESULT_OPTIONS, given, signature),
     )) as Result

@@ -130,7 +130,10 @@ export class KeyUpdate {
     const { limits } = this.#item
     const bytes = this.#topic.keyBytesOf(givenKey, limits, this.#options.headers)
     return this.#topic.afterEarlierWrites(bytes, limits, (key) =>
-      Promise.resolve({ key, earlierAppends: client.keys.whenAppendsEnd(format.topic, [orderKeyOf(key)]) }),
+      Promise.resolve({
+        key,
+        earlierAppends: client.keys.appends?.pending.whenEnded(format.topic, [orderKeyOf(key)]) ?? null,
+      }),
     )
   }
 

@@ -73,11 +73,7 @@ class BatchCall {
   run(): unknown {
     if (!this.#isReplay && this.#context.isRetry !== true) return this.#deliver()
     const { client, options } = this.#worker
-    const finding = findErasedBeforeAttempt(
-      { context: client.context, sourceTopic: options.topic },
-      this.#stored,
-      this.#context,
-    )
+    const finding = findErasedBeforeAttempt(client.context, options.topic, this.#stored, this.#context)
     return andThen(finding, (erased) => {
       this.#erased = erased
       return this.#deliver()

@@ -30,7 +30,9 @@ export interface FailureTopics {
 
 /** @param option the option `deadLetter`. */
 export function resolveFailureTopics(
-  { call, topic, group }: { readonly call: string; readonly topic: string; readonly group: string },
+  call: string,
+  topic: string,
+  group: string,
   option: boolean | string,
 ): FailureTopics | null {
   if (option === false) return null

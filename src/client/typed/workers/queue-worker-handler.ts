@@ -3,15 +3,15 @@
 // that was sent back for another try. Then `source` describes the original.
 import { isPromiseLike } from '../../../base/async/promises.ts'
 import type { Timer } from '../../../base/clock.ts'
+import type { ClientContext } from '../../cluster/client-context.ts'
 import { retryDelayMs } from '../../cluster/retry.ts'
-import type { ConsumerRecord } from '../../common/records.ts'
 import { describeThrown } from '../../groups/dead-letter-producer.ts'
 import type { Delivery } from '../../queues/delivery.ts'
 import type { QueueConsumerOptions } from '../../queues/queue-context.ts'
 import { RENEWALS_PER_LOCK } from '../../queues/share-session.ts'
 import type { ResultWriter } from './job-result-writer.ts'
 import type { ResolvedQueueWorkerOptions } from './queue-worker-options.ts'
-import { type ErasureScope, isErased, mayBeErased } from './replay-check.ts'
+import { isErased, mayBeErased } from './replay-check.ts'
 import {
   createDeliver,
   type Deliver,
@@ -126,13 +126,10 @@ function createQueueDeliver(
             raw,
             context,
           )
-  const scopeOf = ({ topic }: ConsumerRecord): ErasureScope => ({
-    context: worker.client.context,
-    sourceTopic: topic,
-  })
+  const client = worker.client.context
   const deliver = deliverTo(handler)
   const deliverReplay: Deliver = async (source, raw, context) => {
-    const watch = new ReplayWatch(scopeOf(source), context as Delivery)
+    const watch = new ReplayWatch(client, source.topic, context as Delivery)
     try {
       await deliverTo(watch.wrap(handler, { storesResult: resultWriter !== null }))(source, raw, context)
     } finally {
@@ -140,7 +137,11 @@ function createQueueDeliver(
     }
   }
   return (source, raw, context) =>
-    (source !== raw && mayBeErased(scopeOf(source), [raw]) ? deliverReplay : deliver)(source, raw, context)
+    (source !== raw && mayBeErased(client, source.topic, [raw]) ? deliverReplay : deliver)(
+      source,
+      raw,
+      context,
+    )
 }
 
 /**
@@ -149,14 +150,16 @@ function createQueueDeliver(
  * without losing an attempt. The check before its next attempt (replay-check.ts) then finishes it without calling the handler.
  */
 class ReplayWatch {
-  readonly #scope: ErasureScope
+  readonly #context: ClientContext
+  readonly #sourceTopic: string
   readonly #delivery: Delivery
   #timer: Timer | null = null
   #isStopped = false
 
   /** Checks as often as the lock is renewed, until `stop` is called or the delivery's signal aborts. */
-  constructor(scope: ErasureScope, delivery: Delivery) {
-    this.#scope = scope
+  constructor(context: ClientContext, sourceTopic: string, delivery: Delivery) {
+    this.#context = context
+    this.#sourceTopic = sourceTopic
     this.#delivery = delivery
     delivery.signal.addEventListener('abort', this.stop)
     this.#schedule()
@@ -188,14 +191,14 @@ class ReplayWatch {
   #schedule(): void {
     if (this.#isStopped) return
     const intervalMs = Math.ceil(this.#delivery.lock.durationMs / RENEWALS_PER_LOCK)
-    this.#timer = this.#scope.context.environment.clock.setTimer(intervalMs, () => {
+    this.#timer = this.#context.environment.clock.setTimer(intervalMs, () => {
       this.#check().then(() => this.#schedule(), this.stop)
     })
   }
 
   /** Waits out an outage of the source for as long as the job is locked, because giving up would run the handler again. */
   async #checkUntilKnown(): Promise<void> {
-    const { backoffSleeper, settings, environment } = this.#scope.context
+    const { backoffSleeper, settings, environment } = this.#context
     for (let failures = 1; !this.#isStopped && !(await this.#check()); failures++) {
       if (backoffSleeper.isStopped) return this.#delivery.cancel()
       await backoffSleeper.sleep(retryDelayMs(failures, settings, environment.random))
@@ -204,7 +207,7 @@ class ReplayWatch {
 
   /** Resolves to whether the source has responded. */
   async #check(): Promise<boolean> {
-    const erased = await isErased(this.#scope, this.#delivery.record).catch(() => null)
+    const erased = await isErased(this.#context, this.#sourceTopic, this.#delivery.record).catch(() => null)
     if (erased === true) this.#delivery.cancel()
     return erased !== null
   }

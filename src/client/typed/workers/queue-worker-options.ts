@@ -23,6 +23,7 @@ import { isStartPosition } from '../../cluster/start-position.ts'
 import { SIGNAL_OPTION } from '../../common/abort.ts'
 import {
   booleanOption,
+  callbackOption,
   choiceOption,
   customOption,
   integerOption,
@@ -32,7 +33,6 @@ import {
   resolveOptions,
 } from '../../common/options.ts'
 import { durationOption, toMs } from '../../common/unit-options.ts'
-import { callbackOption } from '../../consumer/basic-consumer-options.ts'
 import type { Stall } from '../../groups/group-options.ts'
 import { RUN_OPTIONS } from '../../groups/run-options.ts'
 import type { QueueConsumerOptions, QueueSubscription, QueueTerms } from '../../queues/queue-context.ts'
@@ -226,8 +226,7 @@ interface QueueSource {
   readonly failureTopics: FailureTopics | null
 }
 
-export interface ResolvedQueueWorkerOptions
-  extends Pick<Resolved, 'retryDecodeErrors' | 'onError' | 'onAcknowledged' | 'results' | 'resultsByKey'> {
+export interface ResolvedQueueWorkerOptions extends Resolved {
   readonly group: string
   /** The topics of the worker, the most urgent first. */
   readonly topics: readonly string[]
@@ -246,8 +245,7 @@ export function resolveQueueWorkerOptions(
   requireGroupName(group, 'work')
   checkGroupId(group)
   const options = resolveOptions(QUEUE_WORKER_OPTIONS, given, 'work')
-  const { concurrency, timeout, limit, signal, onError, onAcknowledged } = options
-  const { results, resultsByKey } = options
+  const { concurrency, timeout, limit, signal, results, resultsByKey } = options
   if (resultsByKey && results === null) throw invalid('option "resultsByKey" needs "results".')
   if (results !== null && topics.includes(results.name))
     throw invalid(
@@ -257,7 +255,7 @@ export function resolveQueueWorkerOptions(
   const toSources = (stored: ReadonlyMap<string, StoredTopic>): readonly QueueSource[] =>
     topics.map((topic) => {
       const deadLetter = !hasNoPolicy && (given.deadLetter ?? storedDeadLetter(stored.get(topic)) ?? true)
-      return { topic, failureTopics: resolveFailureTopics({ call: 'work', topic, group }, deadLetter) }
+      return { topic, failureTopics: resolveFailureTopics('work', topic, group, deadLetter) }
     })
   const from = toQueueStart(options.from)
   const stated = toGroupOptions(options)
@@ -283,17 +281,7 @@ export function resolveQueueWorkerOptions(
     onStalled: options.onStalled,
     signal,
   }
-  return {
-    group,
-    topics,
-    plan,
-    consumer,
-    onError,
-    onAcknowledged,
-    results,
-    resultsByKey,
-    retryDecodeErrors: options.retryDecodeErrors,
-  }
+  return { ...options, group, topics, plan, consumer }
 }
 
 function leftOutOptions(given: QueueWorkerOptions<unknown, unknown, unknown>): ResettableOption[] {

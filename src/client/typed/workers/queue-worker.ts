@@ -133,11 +133,9 @@ export class QueueWorker {
 export function startQueueWorker(
   client: TopicClient,
   formats: readonly TopicFormat[],
-  {
-    group,
-    handler,
-    options,
-  }: { readonly group: string; readonly handler: unknown; readonly options: object },
+  group: string,
+  handler: unknown,
+  options: object,
 ): QueueWorker {
   const { context } = client
   const resolved = resolveQueueWorkerOptions(

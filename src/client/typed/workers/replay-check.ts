@@ -13,15 +13,13 @@ import { findErasedCopies, isRemovedCopy, lookUpTopic, mayHaveErasures } from '.
 /** After this time the records are postponed, which frees their slots. */
 const CHECK_TIMEOUT_MS = 10_000
 
-export interface ErasureScope {
-  readonly context: ClientContext
-  /** The worker's topic. The records are from it, or are replays from its retry topic. */
-  readonly sourceTopic: string
-}
-
-/** Whether the brokers must be asked about these records, which are all from one topic. Only a topic with a key index can have erasures. */
+/**
+ * Whether the brokers must be asked about these records, which are all from one topic. Only a topic with a key index can have erasures.
+ * @param sourceTopic the worker's topic. The records are from it, or are replays from its retry topic.
+ */
 export function mayBeErased(
-  { context, sourceTopic }: ErasureScope,
+  context: ClientContext,
+  sourceTopic: string,
   records: readonly ConsumerRecord[],
 ): boolean {
   const mayHaveMarkers = (name: string): boolean => mayHaveErasures(context, name)
@@ -39,21 +37,26 @@ export function mayBeErased(
  * @throws VltavaError LEADER_NOT_AVAILABLE if that is unknown, which costs the records no attempt
  */
 export function findErasedBeforeAttempt(
-  scope: ErasureScope,
+  context: ClientContext,
+  sourceTopic: string,
   records: readonly ConsumerRecord[],
   attempt: WorkerHandlerContext,
 ): MaybeAsync<ReadonlySet<ConsumerRecord>> {
   // A call has `isFinal` if the handler has finished already, and a record that it sent in a transaction was refused afterwards. That call
   // only reports the error to `onError`, and never reaches the application's handler, so it needs no check.
-  if (attempt.isFinal || !mayBeErased(scope, records)) return new Set()
-  return findErased(scope.context, records, attempt.signal)
+  if (attempt.isFinal || !mayBeErased(context, sourceTopic, records)) return new Set()
+  return findErased(context, records, attempt.signal)
 }
 
 /** @throws VltavaError if that is unknown */
-export async function isErased(scope: ErasureScope, record: ConsumerRecord): Promise<boolean> {
-  if (!mayBeErased(scope, [record])) return false
-  const erased = await findErased(scope.context, [record], null)
-  return erased.size > 0 || (await isRemovedCopy(scope.context, record))
+export async function isErased(
+  context: ClientContext,
+  sourceTopic: string,
+  record: ConsumerRecord,
+): Promise<boolean> {
+  if (!mayBeErased(context, sourceTopic, [record])) return false
+  const erased = await findErased(context, [record], null)
+  return erased.size > 0 || (await isRemovedCopy(context, record))
 }
 
 async function findErased(

@@ -23,6 +23,7 @@ import type { Delivery as QueueDelivery } from '../../queues/delivery.ts'
 import type { WorkerTransaction } from '../../transactions/transaction.ts'
 import type { RecordDecoder, TypedRecord } from '../codecs/record-decoder.ts'
 import type { TopicClient } from '../common/topic-client.ts'
+import type { ResolvedQueueWorkerOptions } from './queue-worker-options.ts'
 import { findErasedBeforeAttempt } from './replay-check.ts'
 import type { FailedAttempt, FailedBatchAttempt, ResolvedWorkerOptions } from './worker-options.ts'
 
@@ -71,131 +72,6 @@ export function requireHandler(handler: unknown, call: string): (...args: unknow
     'INVALID_ARGUMENT',
     `${call}: the handler must be a function, got ${showValue(handler)}.`,
   )
-}
-
-/**
- * Builds the function that decodes a record and calls the handler. A replayed or retried record may have been erased while it waited, so it
- * is checked first, and skipped if it was.
- */
-export function createDeliver(
-  {
-    client,
-    options,
-    decoder,
-  }: WorkerContext<
-    Pick<ResolvedWorkerOptions, 'group' | 'retryDecodeErrors'> & { readonly onError: unknown }
-  >,
-  handler: WorkerHandler<unknown, unknown>,
-  { isQueue = false } = {},
-): Deliver {
-  const { tracing } = client
-  const { group, retryDecodeErrors, onError } = options
-  const call = (record: HandlerRecord, raw: ConsumerRecord, context: WorkerHandlerContext): unknown => {
-    // The handler may change the record, and `onError` must get what was decoded.
-    context.decoded = onError === null ? record : { key: record.key, value: record.value }
-    if (record.raw !== raw) Object.assign(record, { raw, isReplay: true })
-    if (isQueue && raw.headers.length > 0 && ID_HEADER in record.headers)
-      record.id = record.headers[ID_HEADER]
-    // `collectOutput` is set with `exactlyOnce`. It supplies the `tx`, whose sends are later committed with the record's offset.
-    return context.collectOutput === undefined ? handler(record) : callWithOutput(record, context)
-  }
-  const callWithOutput = (record: HandlerRecord, context: WorkerHandlerContext): unknown =>
-    context.collectOutput!((tx) => handler(Object.assign(record, { tx })))
-  // A job that was cancelled or lost meanwhile must not start: its handler would wait for an abort event that has passed.
-  const callWhenDecoded = (
-    decoding: PromiseLike<HandlerRecord>,
-    raw: ConsumerRecord,
-    context: HandlerContext,
-  ): unknown =>
-    decoding.then((record) =>
-      isQueue && (context as QueueDelivery).isAborted ? undefined : call(record, raw, context),
-    )
-  const decode = (source: ConsumerRecord, context: HandlerContext): MaybeAsync<HandlerRecord> =>
-    decoder.decodeInto(source, HandlerRecord, context)
-  const deliver: Deliver = (source, raw, context) => {
-    if (decoder.skips(source)) return undefined
-    const decoded = retryDecodeErrors ? decodeOrRetry(source, context) : decode(source, context)
-    return decoded instanceof HandlerRecord
-      ? call(decoded, raw, context)
-      : callWhenDecoded(decoded, raw, context)
-  }
-  const decodeOrRetry: typeof decode = (source, context) => decodeRetriably(() => decode(source, context))
-  const deliverTraced: Deliver = (source, raw, context) => {
-    const { partition, offset } = source
-    const traced = { topic: source.topic, partition, offset, headers: decoder.decodeHeaders(source) }
-    return tracing.process(traced, { group, attempt: context.attempt, isQueue }, () =>
-      deliver(source, raw, context),
-    )
-  }
-  const deliverOwn: Deliver = (source, raw, context) =>
-    (tracing.isEnabled ? deliverTraced : deliver)(source, raw, context)
-  // This is a separate function, so that records which need no check do not allocate the context of its closure.
-  const deliverUnlessErased: Deliver = (source, raw, context) =>
-    andThen(
-      findErasedBeforeAttempt({ context: client.context, sourceTopic: source.topic }, [raw], context),
-      (erased) => (erased.size > 0 ? undefined : deliverOwn(source, raw, context)),
-    )
-  return (source, raw, context: WorkerHandlerContext) =>
-    (source === raw && context.isRetry !== true ? deliverOwn : deliverUnlessErased)(source, raw, context)
-}
-
-/**
- * The object that a handler gets. Each record has a signal of its own, which is created on first use: a signal shared by a batch would also
- * abort the background work of records that are already finished. `signal` is a getter of the class, because V8 takes longer to define an
- * own getter than to decode the record.
- */
-class HandlerRecord implements WorkerRecord<unknown, unknown> {
-  declare readonly topic: string
-  declare readonly partition: PartitionIndex
-  declare readonly offset: Offset
-  declare readonly timestampMs: number
-  declare readonly key: unknown
-  declare readonly value: unknown
-  declare readonly headers: TypedRecord<unknown>['headers']
-  declare raw: ConsumerRecord
-  declare readonly attempt: number
-  declare isReplay: boolean
-  declare id?: unknown
-  readonly #context: HandlerContext
-
-  constructor(
-    raw: ConsumerRecord,
-    key: unknown,
-    value: unknown,
-    headers: TypedRecord<unknown>['headers'],
-    context: HandlerContext,
-  ) {
-    this.topic = raw.topic
-    this.partition = raw.partition
-    this.offset = raw.offset
-    this.timestampMs = raw.timestampMs
-    this.key = key
-    this.value = value
-    this.headers = headers
-    this.raw = raw
-    this.attempt = context.attempt
-    this.isReplay = false
-    this.#context = context
-  }
-
-  get signal(): AbortSignal {
-    return this.#context.signal
-  }
-}
-
-/** Decodes a record, and marks a failure as retriable unless the codec threw a PermanentError. */
-export function decodeRetriably<Decoded>(decode: () => MaybeAsync<Decoded>): MaybeAsync<Decoded> {
-  try {
-    const decoded = decode()
-    return isPromiseLike(decoded) ? decoded.then(undefined, throwAsRetriable) : decoded
-  } catch (thrown) {
-    return throwAsRetriable(thrown)
-  }
-}
-
-function throwAsRetriable(thrown: unknown): never {
-  if (!(thrown instanceof VltavaError) || thrown.cause instanceof PermanentError) throw thrown
-  throw new VltavaError(thrown.code, thrown.message, { cause: thrown.cause, retriable: true })
 }
 
 /** Adds the worker's `onDecodeError` and `onError` callbacks to `deliverTyped`. The result is the handler that the consumer calls. */
@@ -261,6 +137,135 @@ function withDecodeErrorCallback(
       return skip(thrown)
     }
   }
+}
+
+/**
+ * Builds the function that takes a record through these steps, which are written in this order:
+ * 1. A replayed or retried record may have been erased while it waited, so it is checked first, and skipped if it was.
+ * 2. With tracing, a span begins.
+ * 3. The record is decoded.
+ * 4. The handler is called.
+ *
+ * Each branch that needs a closure is a function of its own, so that the other records do not allocate the context of that closure.
+ */
+export function createDeliver(
+  { client, options, decoder }: WorkerContext<ResolvedWorkerOptions | ResolvedQueueWorkerOptions>,
+  handler: WorkerHandler<unknown, unknown>,
+  { isQueue = false } = {},
+): Deliver {
+  const { tracing } = client
+  const { group, retryDecodeErrors, onError } = options
+
+  const deliver: Deliver = (source, raw, context: WorkerHandlerContext) =>
+    (source === raw && context.isRetry !== true ? startAttempt : startUnlessErased)(source, raw, context)
+  const startUnlessErased: Deliver = (source, raw, context) =>
+    andThen(findErasedBeforeAttempt(client.context, source.topic, [raw], context), (erased) =>
+      erased.size > 0 ? undefined : startAttempt(source, raw, context),
+    )
+
+  const startAttempt: Deliver = (source, raw, context) =>
+    (tracing.isEnabled ? startInSpan : decodeAndCall)(source, raw, context)
+  const startInSpan: Deliver = (source, raw, context) => {
+    const { partition, offset } = source
+    const traced = { topic: source.topic, partition, offset, headers: decoder.decodeHeaders(source) }
+    return tracing.process(traced, { group, attempt: context.attempt, isQueue }, () =>
+      decodeAndCall(source, raw, context),
+    )
+  }
+
+  const decodeAndCall: Deliver = (source, raw, context) => {
+    if (decoder.skips(source)) return undefined
+    const decoded = retryDecodeErrors
+      ? decodeOrRetry(source, context)
+      : decoder.decodeInto(source, HandlerRecord, context)
+    return decoded instanceof HandlerRecord
+      ? call(decoded, raw, context)
+      : callWhenDecoded(decoded, raw, context)
+  }
+  const decodeOrRetry = (source: ConsumerRecord, context: HandlerContext): MaybeAsync<HandlerRecord> =>
+    decodeRetriably(() => decoder.decodeInto(source, HandlerRecord, context))
+  // A job that was cancelled or lost meanwhile must not start: its handler would wait for an abort event that has passed.
+  const callWhenDecoded = (
+    decoding: PromiseLike<HandlerRecord>,
+    raw: ConsumerRecord,
+    context: HandlerContext,
+  ): unknown =>
+    decoding.then((record) =>
+      isQueue && (context as QueueDelivery).isAborted ? undefined : call(record, raw, context),
+    )
+
+  const call = (record: HandlerRecord, raw: ConsumerRecord, context: WorkerHandlerContext): unknown => {
+    // The handler may change the record, and `onError` must get what was decoded.
+    context.decoded = onError === null ? record : { key: record.key, value: record.value }
+    if (record.raw !== raw) Object.assign(record, { raw, isReplay: true })
+    if (isQueue && raw.headers.length > 0 && ID_HEADER in record.headers)
+      record.id = record.headers[ID_HEADER]
+    // `collectOutput` is set with `exactlyOnce`. It supplies the `tx`, whose sends are later committed with the record's offset.
+    return context.collectOutput === undefined ? handler(record) : callWithOutput(record, context)
+  }
+  const callWithOutput = (record: HandlerRecord, context: WorkerHandlerContext): unknown =>
+    context.collectOutput!((tx) => handler(Object.assign(record, { tx })))
+
+  return deliver
+}
+
+/**
+ * The object that a handler gets. Each record has a signal of its own, which is created on first use: a signal shared by a batch would also
+ * abort the background work of records that are already finished. `signal` is a getter of the class, because V8 takes longer to define an
+ * own getter than to decode the record.
+ */
+class HandlerRecord implements WorkerRecord<unknown, unknown> {
+  declare readonly topic: string
+  declare readonly partition: PartitionIndex
+  declare readonly offset: Offset
+  declare readonly timestampMs: number
+  declare readonly key: unknown
+  declare readonly value: unknown
+  declare readonly headers: TypedRecord<unknown>['headers']
+  declare raw: ConsumerRecord
+  declare readonly attempt: number
+  declare isReplay: boolean
+  declare id?: unknown
+  readonly #context: HandlerContext
+
+  constructor(
+    raw: ConsumerRecord,
+    key: unknown,
+    value: unknown,
+    headers: TypedRecord<unknown>['headers'],
+    context: HandlerContext,
+  ) {
+    this.topic = raw.topic
+    this.partition = raw.partition
+    this.offset = raw.offset
+    this.timestampMs = raw.timestampMs
+    this.key = key
+    this.value = value
+    this.headers = headers
+    this.raw = raw
+    this.attempt = context.attempt
+    this.isReplay = false
+    this.#context = context
+  }
+
+  get signal(): AbortSignal {
+    return this.#context.signal
+  }
+}
+
+/** Decodes a record, and marks a failure as retriable unless the codec threw a PermanentError. */
+export function decodeRetriably<Decoded>(decode: () => MaybeAsync<Decoded>): MaybeAsync<Decoded> {
+  try {
+    const decoded = decode()
+    return isPromiseLike(decoded) ? decoded.then(undefined, throwAsRetriable) : decoded
+  } catch (thrown) {
+    return throwAsRetriable(thrown)
+  }
+}
+
+function throwAsRetriable(thrown: unknown): never {
+  if (!(thrown instanceof VltavaError) || thrown.cause instanceof PermanentError) throw thrown
+  throw new VltavaError(thrown.code, thrown.message, { cause: thrown.cause, retriable: true })
 }
 
 export function decodedFields(

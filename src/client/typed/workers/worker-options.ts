@@ -6,6 +6,7 @@ import { isStartPosition, type StartPosition } from '../../cluster/start-positio
 import { SIGNAL_OPTION } from '../../common/abort.ts'
 import {
   booleanOption,
+  callbackOption,
   choiceOption,
   customOption,
   integerOption,
@@ -24,7 +25,6 @@ import {
   toMs,
   type WithDurations,
 } from '../../common/unit-options.ts'
-import { callbackOption } from '../../consumer/basic-consumer-options.ts'
 import {
   GROUP_OPTIONS,
   type GroupConsumerOptions,
@@ -230,7 +230,7 @@ export function resolveWorkerOptions(
 ): ResolvedWorkerOptions {
   requireGroupName(group, 'consume')
   const options = resolveOptions(WORKER_OPTIONS, given, 'consume')
-  return translateWorkerOptions({ call: 'consume', topic, group }, options)
+  return translateWorkerOptions('consume', topic, group, options)
 }
 
 export function resolveBatchOptions(topic: string, group: string, given: object): ResolvedWorkerOptions {
@@ -245,10 +245,7 @@ export function resolveBatchOptions(topic: string, group: string, given: object)
     given,
     'consumeBatches',
   )
-  const resolved = translateWorkerOptions(
-    { call: 'consumeBatches', topic, group },
-    { ...options, maxAheadRecords: 1 },
-  )
+  const resolved = translateWorkerOptions('consumeBatches', topic, group, { ...options, maxAheadRecords: 1 })
   if (resolved.consumer.causal) {
     const detail = `consumeBatches: consumer.causal orders single records between partitions, which batches cannot. Use consume(), or leave it out.`
     throw new VltavaError('INVALID_ARGUMENT', detail)
@@ -258,7 +255,9 @@ export function resolveBatchOptions(topic: string, group: string, given: object)
 }
 
 function translateWorkerOptions(
-  { call, topic, group }: { readonly call: string; readonly topic: string; readonly group: string },
+  call: string,
+  topic: string,
+  group: string,
   options: ResolvedOptions<typeof WORKER_OPTIONS>,
 ): ResolvedWorkerOptions {
   const { from, concurrency, maxAheadRecords, onDecodeError, onError, signal } = options
@@ -271,9 +270,9 @@ function translateWorkerOptions(
     options.retry,
     `${call}: retry`,
   )
-  const failureTopics = resolveFailureTopics({ call, topic, group }, options.deadLetter)
+  const failureTopics = resolveFailureTopics(call, topic, group, options.deadLetter)
   const retryTopics = failureTopics === null ? [] : [failureTopics.retry]
-  const exactlyOnce = resolveExactlyOnce(options.exactlyOnce, options.consumer, call)
+  const exactlyOnce = resolveExactlyOnce(options.exactlyOnce, options.consumer.isolation, call)
   const consumerTable = exactlyOnce === null ? GROUP_OPTIONS : EXACTLY_ONCE_GROUP_OPTIONS
   const consumer = resolveGroupOptions({
     ...resolveWithDurations(consumerTable, options.consumer, 'consumer'),
@@ -299,7 +298,7 @@ function translateWorkerOptions(
       isWorker: true,
       exactlyOnce,
       isErased: async (context, record, id) =>
-        (await isErased({ context, sourceTopic: topic }, record)) || mayHaveLostMarker(context, record, id),
+        (await isErased(context, topic, record)) || mayHaveLostMarker(context, record, id),
     },
     run: { concurrency, maxAheadRecords, retry },
     attempts,
@@ -312,7 +311,7 @@ function translateWorkerOptions(
 
 function resolveExactlyOnce(
   option: boolean | ExactlyOnceOptions,
-  { isolation }: Pick<GroupConsumerOptions, 'isolation'>,
+  isolation: GroupConsumerOptions['isolation'],
   call: string,
 ): TransactionOptions | null {
   if (option === false) return null

@@ -1,13 +1,24 @@
 // The worker of `topic.consume()` and `topic.consumeBatches()`. It creates its dead-letter and retry topics, and then runs a GroupConsumer
 // with the typed handler.
+//
+// A record takes this way:
+// 1. consumer/fetcher.ts fetches its batch, and consumer/record-delivery.ts reads the record from it.
+// 2. groups/assignment.ts notes it as unfinished, and groups/handler-task-queue.ts keeps it until it may start.
+// 3. groups/handler-scheduler.ts starts an attempt, for which worker-handler.ts or batch-handler.ts decodes it and calls the handler.
+// 4. The scheduler retries a failed attempt. After a success, groups/offset-committer.ts commits the offset.
 import { ASYNC_DISPOSE } from '../../../base/async/dispose.ts'
 import { type AbortOptions, CallAbort, resolveSignal, type SharedAbortListeners } from '../../common/abort.ts'
 import { refuseOptions } from '../../common/options.ts'
 import { GroupConsumer } from '../../groups/group-consumer.ts'
 import type { GroupConsumerHealth } from '../../groups/group-health.ts'
 import type { RecordHandler, RunOptions } from '../../groups/run-options.ts'
+import { RecordDecoder } from '../codecs/record-decoder.ts'
+import type { TopicFormat } from '../codecs/topic-codecs.ts'
+import type { TopicClient } from '../common/topic-client.ts'
+import { createBatchDeliver } from './batch-handler.ts'
 import { createFailureTopics } from './failure-topics.ts'
-import { type Deliver, toRecordHandler, type WorkerContext } from './worker-handler.ts'
+import { createDeliver, toRecordHandler } from './worker-handler.ts'
+import type { ResolvedWorkerOptions } from './worker-options.ts'
 
 /**
  * A running member of a consumer group, created by `topic.consume()` or `topic.consumeBatches()`. It passes each record to its
@@ -40,9 +51,16 @@ export class Worker {
   readonly #stopped: Promise<void>
 
   /** Internal; use `topic.consume()`. */
-  constructor(worker: WorkerContext, deliver: Deliver) {
-    const { client, options } = worker
-    const { requestTimeoutMs, waitForTopics } = options.consumer
+  constructor(
+    client: TopicClient,
+    format: TopicFormat,
+    options: ResolvedWorkerOptions,
+    handler: (...args: unknown[]) => unknown,
+  ) {
+    const { requestTimeoutMs, waitForTopics, batchLimits } = options.consumer
+    const worker = { client, options, decoder: new RecordDecoder(format) }
+    const deliver =
+      batchLimits === null ? createDeliver(worker, handler) : createBatchDeliver(worker, handler)
     const closed = new AbortController()
     this.#abortListeners = client.context.abortListeners
     this.#consumer = client.createGroupConsumer(options.consumer, () => closed.abort())
