@@ -1,4 +1,5 @@
 // Kafka's clients and a standby in rack `far`, on virtual time.
+
 import { describe, expect, it } from 'vitest'
 import {
   alterPartitionReassignmentsApi,
@@ -17,7 +18,15 @@ import { REDIRECT_PAUSE_MS } from '../../src/kafka/data/fetch-partitions.ts'
 import { KafkaService } from '../../src/kafka/listener/kafka-service.ts'
 import { KAFKA_ERRORS } from '../../src/kafka/serving/kafka-errors.ts'
 import { imageOn } from '../scenarios/recovery/operator.ts'
-import { Regions } from '../scenarios/standby/regions.ts'
+import {
+  createJsonTopic,
+  leaderOf,
+  logOn,
+  setStandbyBlocked,
+  setStandbyLink,
+  startRegions,
+  untilPoint,
+} from '../scenarios/standby/regions.ts'
 import { offsetsIn } from './data/calls.ts'
 import type { Sent } from './kafka-socket.ts'
 import { VirtualSocket } from './transactions/virtual-kafka.ts'
@@ -29,23 +38,23 @@ const LAG_MAX_MS = 4_000
 const LISTENER = { protocol: 'native', name: null, isDefault: true, port: 9092 } as const
 
 async function start() {
-  const regions = await Regions.start({ settings: { 'replica.lag.time.max.ms': LAG_MAX_MS } })
-  const orders = await regions.topic('orders')
+  const stage = await startRegions({ settings: { 'replica.lag.time.max.ms': LAG_MAX_MS } })
+  const orders = await createJsonTopic(stage, 'orders')
   const connect = (nodeId: number): Caller => {
     const socket = new VirtualSocket()
-    const service = new KafkaService(regions.stage.node(nodeId).server!.broker!)
+    const service = new KafkaService(stage.node(nodeId).server!.broker!)
     service.accept(socket, { host: 'localhost', port: LISTENER.port }, LISTENER).catch(expect.unreachable)
-    return { call: (api, version, request) => regions.done(socket.call(api, version, request)) }
+    return { call: (api, version, request) => stage.done(socket.call(api, version, request)) }
   }
-  const write = (value = 'order') => regions.done(orders.send(value))
+  const write = (value = 'order') => stage.done(orders.send(value))
   await write()
-  await regions.untilPoint()
-  const leader = regions.leaderOf('orders')
+  await untilPoint(stage)
+  const leader = leaderOf(stage, 'orders')
   const partition = () => {
-    const { topics, topicIds } = imageOn(regions.stage, leader)
+    const { topics, topicIds } = imageOn(stage, leader)
     return topics.get(topicIds.get('orders')!)!.partitions[0]!
   }
-  return { regions, connect, write, leader, partition }
+  return { stage, connect, write, leader, partition }
 }
 
 async function fetch(
@@ -90,18 +99,18 @@ describe('client.rack of a standby', () => {
     ['without a session', {}],
     ['with a session', { sessionEpoch: 0 }],
   ])('a consumer %s comes back -> the leader serves it for a minute', async (_, session) => {
-    const { regions, connect, leader } = await start()
+    const { stage, connect, leader } = await start()
     const kafka = connect(leader)
     expect(await fetch(kafka, { fetchOffset: 0 }, session)).toEqual(REDIRECT)
     expect(await fetch(kafka, { fetchOffset: 0 }, session)).toEqual([0])
-    await regions.stage.pass(REDIRECT_PAUSE_MS)
+    await stage.pass(REDIRECT_PAUSE_MS)
     expect(await fetch(kafka, { fetchOffset: 0 }, session)).toEqual(REDIRECT)
   })
 
   it('the standby lacks the offset -> no redirect, also after a long idle time', async () => {
-    const { regions, connect, write, leader } = await start()
-    await regions.stage.pass(2 * LAG_MAX_MS)
-    regions.setBlocked(true)
+    const { stage, connect, write, leader } = await start()
+    await stage.pass(2 * LAG_MAX_MS)
+    setStandbyBlocked(stage, true)
     await write()
     await write()
     expect(await fetch(connect(leader), { fetchOffset: 2 })).toEqual([2])
@@ -109,48 +118,48 @@ describe('client.rack of a standby', () => {
   })
 
   it('the link to the leader is cut -> both send consumers to the leader until it heals', async () => {
-    const { regions, connect, write, leader } = await start()
-    regions.setBlocked(true, [leader])
+    const { stage, connect, write, leader } = await start()
+    setStandbyBlocked(stage, true, [leader])
     const waiting = { minBytes: 1, maxWaitMs: 4 * LAG_MAX_MS }
     expect(await fetch(connect(STANDBY), { fetchOffset: 1 }, waiting)).toEqual(BACK_TO_LEADER)
     expect(await fetch(connect(leader), { fetchOffset: 0 })).toEqual([0])
     await write()
-    regions.setBlocked(false)
-    await regions.untilPoint()
+    setStandbyBlocked(stage, false)
+    await untilPoint(stage)
     expect(await fetch(connect(leader), { fetchOffset: 1 })).toEqual(REDIRECT)
     expect(await fetch(connect(STANDBY), { fetchOffset: 1 })).toEqual([1])
   })
 
   it('the standby copies, but falls behind -> both send consumers to the leader', async () => {
-    const { regions, connect, write, leader } = await start()
+    const { stage, connect, write, leader } = await start()
     const set = { 'replica.fetch.max.bytes': '16384' }
-    await regions.done(regions.client.admin.brokers.alterConfigs({ broker: STANDBY, set }))
-    regions.setLink(leader, { bytesPerMs: 50 })
+    await stage.done(stage.client.admin.brokers.alterConfigs({ broker: STANDBY, set }))
+    setStandbyLink(stage, leader, { bytesPerMs: 50 })
     for (let i = 0; i < 100; i++) await write('x'.repeat(10_000))
     const kafka = connect(STANDBY)
     // The leader's high watermark reaches the standby behind the records that are on the link already.
     for (let passedMs = 0; passedMs < 3 * LAG_MAX_MS; passedMs += 500) {
       await fetch(kafka, { fetchOffset: 0 })
-      await regions.stage.pass(500)
+      await stage.pass(500)
     }
     expect(await fetch(kafka, { fetchOffset: 1 })).toEqual(BACK_TO_LEADER)
     expect(await fetch(connect(leader), { fetchOffset: 1 })).toContain(1)
-    await regions.untilPoint(STANDBY, 120_000)
+    await untilPoint(stage, STANDBY, 120_000)
     expect(await fetch(kafka, { fetchOffset: 1 })).toContain(1)
   })
 
   it('the standby has deleted the offset, or has an older leader epoch -> an error that resets no offset', async () => {
-    const { regions, connect, partition } = await start()
+    const { stage, connect, partition } = await start()
     const currentLeaderEpoch = partition().leaderEpoch + 1
     expect(await fetch(connect(STANDBY), { fetchOffset: 0, currentLeaderEpoch })).toEqual(BACK_TO_LEADER)
-    await regions.done(regions.logOn(STANDBY, 'orders')!.deleteRecordsBefore(1))
+    await stage.done(logOn(stage, STANDBY, 'orders')!.deleteRecordsBefore(1))
     expect(await fetch(connect(STANDBY), { fetchOffset: 0 })).toEqual(BACK_TO_LEADER)
   })
 })
 
 describe('a standby in the metadata', () => {
   it("Metadata -> among the replicas only for Java's client, and only while it runs", async () => {
-    const { regions, connect, leader, partition } = await start()
+    const { stage, connect, leader, partition } = await start()
     const { replicas, isr } = partition()
     const java = await asJava(connect(leader))
     expect(await listed(java)).toMatchObject({ replicaNodes: [...replicas, STANDBY], isrNodes: isr })
@@ -158,21 +167,19 @@ describe('a standby in the metadata', () => {
     const { topics } = await java.call(describeTopicPartitionsApi, 0, { topics: [{ name: 'orders' }] })
     expect(topics[0]!.partitions[0]!.replicaNodes).toEqual(replicas)
 
-    regions.stage.kill(STANDBY)
-    await regions.stage.until(
-      () => regions.stage.node(leader).server!.broker!.image.brokers.get(STANDBY)!.fenced,
-    )
+    stage.kill(STANDBY)
+    await stage.until(() => stage.node(leader).server!.broker!.image.brokers.get(STANDBY)!.fenced)
     expect(await listed(java)).toMatchObject({ replicaNodes: replicas, offlineReplicas: [] })
     expect(await fetch(java, { fetchOffset: 0 })).toEqual([0])
   })
 
   it.each(['near', ''])('its rack is "%s" -> neither listed as a replica nor read from', async (rack) => {
-    const { regions, connect, leader, partition } = await start()
-    const node = regions.stage.node(STANDBY)
-    regions.stage.kill(STANDBY)
+    const { stage, connect, leader, partition } = await start()
+    const node = stage.node(STANDBY)
+    stage.kill(STANDBY)
     node.settings = { ...node.settings, 'broker.rack': rack }
-    await regions.stage.start(STANDBY)
-    await regions.untilPoint()
+    await stage.start(STANDBY)
+    await untilPoint(stage)
     const java = await asJava(connect(leader))
     expect((await listed(java)).replicaNodes).toEqual(partition().replicas)
     expect(await fetch(java, { fetchOffset: 0 }, { rackId: rack })).toEqual([0])
@@ -199,7 +206,7 @@ describe('a standby in the metadata', () => {
 
 describe("Kafka's admin requests that name a standby", () => {
   it('SBY-02: a reassignment -> it is dropped from an echoed list, and refused in place of a replica', async () => {
-    const { regions, connect, partition } = await start()
+    const { stage, connect, partition } = await start()
     const reassign = async (replicas: readonly number[]) => {
       const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, replicas }] }]
       const request = { topics }
@@ -217,7 +224,7 @@ describe("Kafka's admin requests that name a standby", () => {
       })
     expect(partition().replicas).toEqual(replicas)
     expect((await reassign([STANDBY, ...replicas.toReversed()])).errorCode).toBe(0)
-    await regions.untilPoint()
+    await untilPoint(stage)
     expect(partition()).toMatchObject({ replicas: replicas.toReversed(), reassignment: null })
   })
 
@@ -233,7 +240,7 @@ describe("Kafka's admin requests that name a standby", () => {
   })
 
   it('SBY-02: elections while only the standby has the partition -> it stays offline', async () => {
-    const { regions, connect } = await start()
+    const { stage, connect } = await start()
     const topic = {
       name: 'single',
       numPartitions: -1,
@@ -241,9 +248,9 @@ describe("Kafka's admin requests that name a standby", () => {
       assignments: [{ brokerIds: [3] }],
     }
     await connect(1).call(createTopicsApi, 7, { topics: [topic] })
-    await regions.untilPoint()
-    regions.stage.kill(3)
-    await regions.stage.until(() => regions.leaderOf('single') === null)
+    await untilPoint(stage)
+    stage.kill(3)
+    await stage.until(() => leaderOf(stage, 'single') === null)
     for (const electionType of [0, 1]) {
       const topicPartitions = [{ topic: 'single', partitions: [0] }]
       const { replicaElectionResults } = await connect(STANDBY).call(electLeadersApi, 2, {
@@ -252,7 +259,7 @@ describe("Kafka's admin requests that name a standby", () => {
       })
       expect(replicaElectionResults[0]!.partitionResult[0]!.errorCode).not.toBe(0)
     }
-    await regions.stage.pass(30_000)
-    expect(regions.leaderOf('single')).toBeNull()
+    await stage.pass(30_000)
+    expect(leaderOf(stage, 'single')).toBeNull()
   })
 })

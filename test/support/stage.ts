@@ -54,6 +54,8 @@ export class Stage {
   readonly network: SimulatedNetwork
   readonly cluster: SimulatedCluster
   readonly nodes: readonly SimulatedNode[]
+  /** The nodes that are controllers at the start. */
+  readonly voterIds: readonly number[]
   /** Why nodes ended by themselves. */
   readonly failures: string[] = []
   /** The errors that nodes logged. */
@@ -91,6 +93,7 @@ export class Stage {
       onLogEvent: (event) => this.events.push(event),
     })
     this.nodes = this.cluster.nodes
+    this.voterIds = this.nodes.slice(0, options.voters).map(({ id }) => id)
     // A stage that `beforeAll` makes is shared by several tests, and ends with none of them.
     if (TestRunner.getCurrentTest() !== undefined) onTestFinished(() => this.#end())
   }

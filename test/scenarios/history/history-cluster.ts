@@ -22,9 +22,7 @@ export class HistoryCluster {
     'log.tail.cache.bytes': 0,
     'leader.imbalance.check.interval.seconds': 0,
   })
-  readonly stage = this.kafka.stage
-  readonly bucket = this.stage.cluster.buckets.get('store')
-  readonly run = this.kafka.run.bind(this.kafka)
+  readonly bucket = this.kafka.stage.cluster.buckets.get('store')
   client!: Client
 
   get topic(): string {
@@ -33,7 +31,7 @@ export class HistoryCluster {
 
   get replicas(): Partition[] {
     this.kafka.topic.partition = 0
-    return this.stage.nodes.flatMap((node) => this.kafka.topic.replicaOn(node) ?? [])
+    return this.kafka.stage.nodes.flatMap((node) => this.kafka.topic.replicaOn(node) ?? [])
   }
 
   get wallMs(): number {
@@ -51,12 +49,12 @@ export class HistoryCluster {
 
   async beginTest(): Promise<void> {
     await this.kafka.nextTopic()
-    this.client = this.stage.newClient()
+    this.client = this.kafka.stage.newClient()
   }
 
   async endTest(): Promise<void> {
     this.bucket.heal()
-    await this.run(() => this.client.close())
+    await this.kafka.run(() => this.client.close())
   }
 
   /** Writes a batch for each value to partition 0. */
@@ -65,7 +63,7 @@ export class HistoryCluster {
     { topic = this.topic, timestamps = [] as readonly number[] } = {},
   ): Promise<void> {
     const producer = this.client.producer()
-    await this.run(async () => {
+    await this.kafka.run(async () => {
       for (const [i, value] of values.entries())
         await producer.send({
           topic,
@@ -78,13 +76,13 @@ export class HistoryCluster {
   }
 
   async configure(set: Readonly<Record<string, string>>): Promise<void> {
-    await this.run(() => this.client.admin.alterConfigs({ topic: this.topic, set }))
+    await this.kafka.run(() => this.client.admin.alterConfigs({ topic: this.topic, set }))
   }
 
   /** Afterwards, what has been written is only in the store, and later records stay on the disk. */
   async moveToStore(): Promise<void> {
     await this.configure({ 'remote.storage.enable': 'true', 'local.retention.bytes': '0' })
-    await this.stage.until(() =>
+    await this.kafka.stage.until(() =>
       this.replicas.every(({ log }) => log.localLogStartOffset === log.logEndOffset),
     )
     await this.configure({ 'local.retention.bytes': '-2', 'remote.log.copy.disable': 'true' })
@@ -94,9 +92,11 @@ export class HistoryCluster {
   async createHotTopic(): Promise<string> {
     const name = `${this.topic}-hot`
     const replicas = [this.kafka.leaderOf(0).id]
-    await this.run(() => this.client.admin.createTopic({ name, partitions: 1, replicationFactor: 1 }))
-    await this.run(() => this.client.admin.reassignPartitions([{ topic: name, partition: 0, replicas }]))
-    await this.stage.pass(2_000)
+    await this.kafka.run(() => this.client.admin.createTopic({ name, partitions: 1, replicationFactor: 1 }))
+    await this.kafka.run(() =>
+      this.client.admin.reassignPartitions([{ topic: name, partition: 0, replicas }]),
+    )
+    await this.kafka.stage.pass(2_000)
     await this.write(['hot'], { topic: name })
     return name
   }

@@ -14,7 +14,8 @@ import { lines } from '../../support/stage.ts'
 import { HistoryCluster, padded, textOf } from './history-cluster.ts'
 
 const world = new HistoryCluster()
-const { kafka, stage, bucket, run } = world
+const { kafka, bucket } = world
+const { stage } = kafka
 const OLD = lines('old', 8)
 const NEW = lines('new', 3)
 const ALL = [...OLD, ...NEW]
@@ -36,7 +37,9 @@ async function writeBothTiers(): Promise<void> {
 }
 
 async function read(options: Partial<ReadOptions> = {}): Promise<string[]> {
-  const { records } = await run(() => world.client.read({ topic: world.topic, partition: 0, ...options }))
+  const { records } = await kafka.run(() =>
+    world.client.read({ topic: world.topic, partition: 0, ...options }),
+  )
   return records.map(textOf)
 }
 
@@ -44,24 +47,24 @@ const followerId = (): number => stage.nodes.find((node) => node !== kafka.leade
 
 function connectNatively() {
   const { id, server } = kafka.leaderOf(0)
-  return run(() => server!.broker!.peers.connect(id))
+  return kafka.run(() => server!.broker!.peers.connect(id))
 }
 
 async function lagsAt(...offsets: number[]) {
   const positions = offsets.map((offset) => ({ topicId: kafka.topic.id, partition: 0, offset }))
   const connection = await connectNatively()
   const request = { relay: false, skipsAges: false, positions }
-  return (await run(() => connection.request(measureLag, request, { timeoutMs: 5_000 }))).body.lags
+  return (await kafka.run(() => connection.request(measureLag, request, { timeoutMs: 5_000 }))).body.lags
 }
 
 describe('history in the object store', () => {
   it('consumers of the leader and of a follower -> every record once, across the border of the tiers', async () => {
     await writeBothTiers()
-    expect(await run(() => world.consume())).toEqual(ALL)
+    expect(await kafka.run(() => world.consume())).toEqual(ALL)
     const gets = bucket.requests.get
-    expect(await run(() => world.consume({ from: 3, maxPartitionBytes: 1024 }))).toEqual(ALL.slice(3))
+    expect(await kafka.run(() => world.consume({ from: 3, maxPartitionBytes: 1024 }))).toEqual(ALL.slice(3))
     expect(bucket.requests.get).toBe(gets)
-    expect(await run(() => world.consume({ readFrom: followerId() }))).toEqual(ALL)
+    expect(await kafka.run(() => world.consume({ readFrom: followerId() }))).toEqual(ALL)
     expect(bucket.requests.get).toBeGreaterThan(gets)
   })
 
@@ -82,7 +85,7 @@ describe('history in the object store', () => {
 
   it('point reads, with a token of a record that has left the disk -> whole pages from both tiers', async () => {
     await world.write(OLD.slice(0, 2))
-    const { token } = await run(() => world.client.read({ topic: world.topic, partition: 0 }))
+    const { token } = await kafka.run(() => world.client.read({ topic: world.topic, partition: 0 }))
     await world.write(OLD.slice(2))
     await world.moveToStore()
     await world.write(NEW)
@@ -111,13 +114,15 @@ describe('history in the object store', () => {
     ] as const)
       expect(await world.listOffset(at(step))).toMatchObject({ errorCode: 0, offset })
     const from = { timestampMs: at(21) }
-    expect(await run(() => world.consume({ from }))).toEqual(ALL.slice(3))
+    expect(await kafka.run(() => world.consume({ from }))).toEqual(ALL.slice(3))
     expect(await read({ from, readFrom: followerId() })).toEqual(ALL.slice(3))
   })
 
   it('ListOffsets -2, -4, -5 and -6 -> the borders of the tiers', async () => {
     const borders = () =>
-      run(() => Promise.all([-2, -4, -5, -6].map(async (spec) => (await world.listOffset(spec)).offset)))
+      kafka.run(() =>
+        Promise.all([-2, -4, -5, -6].map(async (spec) => (await world.listOffset(spec)).offset)),
+      )
     expect(await borders()).toEqual([0, 0, -1, -1])
     await world.configure({ 'remote.storage.enable': 'true' })
     await stage.pass(100)
@@ -129,7 +134,7 @@ describe('history in the object store', () => {
   it('deleted records inside a cached object -> out of range, and not found by time', async () => {
     await writeBothTiers()
     await world.fetch({ fetchOffset: 2 })
-    await run(() => world.client.admin.deleteRecords({ topic: world.topic, partition: 0, before: 3 }))
+    await kafka.run(() => world.client.admin.deleteRecords({ topic: world.topic, partition: 0, before: 3 }))
     expect(await world.fetch({ fetchOffset: 2 })).toMatchObject([{ errorCode: 1 }])
     expect(await world.listOffset(0)).toMatchObject({ offset: 3 })
     expect(await read()).toEqual(ALL.slice(3))
@@ -137,12 +142,14 @@ describe('history in the object store', () => {
 
   it('the jobs of a queue -> listed from both tiers, and an error during an outage', async () => {
     const { queues } = world.client.admin
-    await run(() => queues.reset({ queue: 'listed', topics: [world.topic], to: 'beginning' }))
+    await kafka.run(() => queues.reset({ queue: 'listed', topics: [world.topic], to: 'beginning' }))
     await writeBothTiers()
     bucket.faults.outage = 'down'
-    await expect(run(() => queues.jobs('listed', { timeoutMs: 3_000 }))).rejects.toThrow(`${world.topic}/0`)
+    await expect(kafka.run(() => queues.jobs('listed', { timeoutMs: 3_000 }))).rejects.toThrow(
+      `${world.topic}/0`,
+    )
     bucket.faults.outage = null
-    const { jobs } = await run(() => queues.jobs('listed'))
+    const { jobs } = await kafka.run(() => queues.jobs('listed'))
     expect(jobs.map(({ preview }) => new TextDecoder().decode(preview!.value!).trimEnd())).toEqual(ALL)
   })
 
@@ -151,7 +158,7 @@ describe('history in the object store', () => {
     bucket.faults.outage = 'down'
     const done: string[] = []
     const deadLetterTopic = `${world.topic}-dead`
-    await run(() => world.client.admin.createTopic({ name: deadLetterTopic, partitions: 1 }))
+    await kafka.run(() => world.client.admin.createTopic({ name: deadLetterTopic, partitions: 1 }))
     const handle = ({ value }: { readonly value: string }): void => {
       done.push(value.trimEnd())
       if (done.length === 1) throw new Error('refused')
@@ -162,11 +169,11 @@ describe('history in the object store', () => {
     await stage.pass(15_000)
     expect(done).toEqual([])
     expect(worker.health().stalled?.detail).toMatch(/store/)
-    const { topics } = await run(() => world.client.admin.queues.describe('workers'))
+    const { topics } = await kafka.run(() => world.client.admin.queues.describe('workers'))
     expect(topics.find(({ topic }) => topic === world.topic)!.partitions[0]!.blockedReason).toMatch(/store/)
     bucket.faults.outage = null
     await stage.until(() => done.length === ALL.length)
-    expect(await run(() => world.consume({ topic: deadLetterTopic }))).toEqual(['old 0'])
+    expect(await kafka.run(() => world.consume({ topic: deadLetterTopic }))).toEqual(['old 0'])
     expect(done).toEqual(ALL)
   })
 })
@@ -204,7 +211,9 @@ describe('transactions in the object store', () => {
     const node = stage.node(followerId())
     const all = kafka.topic.image.replicas
     for (const replicas of [all.filter((id) => id !== node.id), all]) {
-      await run(() => world.client.admin.reassignPartitions([{ topic: world.topic, partition: 0, replicas }]))
+      await kafka.run(() =>
+        world.client.admin.reassignPartitions([{ topic: world.topic, partition: 0, replicas }]),
+      )
       await stage.until(() =>
         [world.replicas, kafka.topic.image.isr].every(({ length }) => length === replicas.length),
       )
@@ -212,7 +221,7 @@ describe('transactions in the object store', () => {
     await world.write(['last'])
     const readFrom = node.id
     await stage.pass(100)
-    expect(await run(() => world.consume({ readFrom }))).toEqual([...OLD, 'kept', 'last'])
+    expect(await kafka.run(() => world.consume({ readFrom }))).toEqual([...OLD, 'kept', 'last'])
     expect(await read({ readFrom, from: { last: 3 } })).toEqual(['old 7', 'kept', 'last'])
     expect(await read({ readFrom, isolation: 'read_uncommitted' })).toEqual([
       'lost',
@@ -229,7 +238,11 @@ describe('transactions in the object store', () => {
       { lag: 1, lagMs: expect.any(Number) },
     ])
     await world.write(['last'])
-    expect(await run(() => world.consume({ from: { last: 8 } }))).toEqual([...OLD.slice(-6), 'kept', 'last'])
+    expect(await kafka.run(() => world.consume({ from: { last: 8 } }))).toEqual([
+      ...OLD.slice(-6),
+      'kept',
+      'last',
+    ])
   })
 
   it('a client from before transactions -> its last record covers the hidden offsets in later objects', async () => {
@@ -252,7 +265,7 @@ describe('transactions in the object store', () => {
       session: null,
       forgotten: [],
     }
-    const { payload } = await run(() => connection.request(fetch, request, { timeoutMs: 5_000 }))
+    const { payload } = await kafka.run(() => connection.request(fetch, request, { timeoutMs: 5_000 }))
     expect(offsetsIn({ records: payload })).toEqual([10])
     expect(offsetAfter([payload])).toBe(14)
   })
@@ -283,14 +296,14 @@ describe('a slow or failing object store', () => {
     ])
     expect(await world.listOffset(0, 100)).toMatchObject({ errorCode: 9 })
     expect(finished).toEqual([])
-    expect((await run(() => cold)).records.map(textOf)).toEqual(['old 0'])
+    expect((await kafka.run(() => cold)).records.map(textOf)).toEqual(['old 0'])
   })
 
   it('OBJ-14: each request takes longer than a fetch may -> the consumer still gets everything', async () => {
     bucket.faults.delayMs = 5_000
-    expect(await run(() => world.consume({ from: 5, maxWaitMs: 500, requestTimeoutMs: 2_000 }))).toEqual(
-      ALL.slice(5),
-    )
+    expect(
+      await kafka.run(() => world.consume({ from: 5, maxWaitMs: 500, requestTimeoutMs: 2_000 })),
+    ).toEqual(ALL.slice(5))
   })
 
   it.each(['down', 'denied'] as const)(
@@ -317,20 +330,20 @@ describe('a slow or failing object store', () => {
         code: 'STORAGE_ERROR',
         message: expect.stringContaining('memory://store'),
       })
-      expect(await run(() => world.consume({ from: OLD.length }))).toEqual(NEW)
+      expect(await kafka.run(() => world.consume({ from: OLD.length }))).toEqual(NEW)
       expect({ values, problems: new Set(problems) }).toEqual({
         values: [],
         problems: new Set(['STORAGE_ERROR']),
       })
       expect(stage.events).toContain('remote-read-failed')
       bucket.heal()
-      expect(await run(() => consuming)).toEqual(ALL)
+      expect(await kafka.run(() => consuming)).toEqual(ALL)
     },
   )
 
   it("OBJ-15: Kafka's share consumer in an outage -> an error after its wait, and the records afterwards", async () => {
     const set = { 'share.auto.offset.reset': 'earliest' }
-    await run(() => world.client.admin.groups.alterConfigs({ group: world.topic, set }))
+    await kafka.run(() => world.client.admin.groups.alterConfigs({ group: world.topic, set }))
     await kafka.connect().call(findCoordinatorApi, 3, { key: world.topic })
     await stage.pass(500)
     const [coordinator] = (await stage.findTopic(OFFSETS_TOPIC)).leaders
@@ -362,7 +375,7 @@ describe('a slow or failing object store', () => {
       const values: string[] = []
       const error = { code: 'CORRUPT_MESSAGE', message: expect.stringContaining(key) }
       await expect(
-        run(() =>
+        kafka.run(() =>
           world.consume({ autoOffsetReset: 'latest', maxWaitMs: 500, requestTimeoutMs: 2_000 }, values),
         ),
       ).rejects.toMatchObject(error)
@@ -371,7 +384,7 @@ describe('a slow or failing object store', () => {
       await expect(read({ timeoutMs: 1_000 })).rejects.toMatchObject(error)
       expect(await read({ from: 4 })).toEqual(ALL.slice(4))
       bucket.set(key, original)
-      expect(await run(() => world.consume())).toEqual(ALL)
+      expect(await kafka.run(() => world.consume())).toEqual(ALL)
     },
   )
 })

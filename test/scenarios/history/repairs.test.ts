@@ -4,12 +4,13 @@ import { HistoryCluster } from './history-cluster.ts'
 
 it('a repair: the only replica is damaged during an outage -> it is repaired once the store is back', async () => {
   const world = new HistoryCluster()
-  const { kafka, stage, bucket, run } = world
+  const { kafka, bucket } = world
+  const { stage } = kafka
   await kafka.start()
   await world.beginTest()
   const node = kafka.leaderOf(0)
   await world.configure({ 'min.insync.replicas': '1' })
-  await run(() =>
+  await kafka.run(() =>
     world.client.admin.reassignPartitions([{ topic: world.topic, partition: 0, replicas: [node.id] }]),
   )
   await stage.until(() => world.replicas.length === 1)
@@ -27,7 +28,7 @@ it('a repair: the only replica is damaged during an outage -> it is repaired onc
   await stage.until(() => stage.events.includes('repair-failed'))
   bucket.heal()
 
-  expect(await run(() => consuming)).toEqual(values)
+  expect(await kafka.run(() => consuming)).toEqual(values)
   expect(stage.events).toContain('damage-repaired')
   expect(log.health.corruptRanges).toEqual([])
   expect(log.localLogStartOffset).toBe(0)

@@ -1,22 +1,26 @@
 // Three brokers on virtual time, with a round trip either between them or between them and the client.
+
 import { json } from '../../../src/client/typed/codecs/schema-codecs.ts'
-import { REMOTE, Remote } from './remote.ts'
+import type { Stage } from '../../support/stage.ts'
+import { REMOTE, Remote, startWithTopic } from './remote.ts'
 
 export type Far = 'brokers' | 'client'
 
 export class Distance {
+  readonly stage
   readonly remote
   readonly client
   readonly roundTripMs
 
-  private constructor(remote: Remote, roundTripMs: number) {
-    this.remote = remote
-    this.client = remote.remoteClient('Node')
+  private constructor(stage: Stage, roundTripMs: number) {
+    this.stage = stage
+    this.remote = new Remote(stage)
+    this.client = this.remote.remoteClient('Node')
     this.roundTripMs = roundTripMs
   }
 
   static async start(far: Far, roundTripMs = 100, settings: Record<string, number | string> = {}) {
-    const remote = await Remote.start({
+    const stage = await startWithTopic({
       nodes: 3,
       voters: 3,
       settings,
@@ -29,25 +33,7 @@ export class Distance {
           }
       },
     })
-    return new Distance(remote, roundTripMs)
-  }
-
-  get nowMs() {
-    return this.remote.stage.nowMs
-  }
-
-  get brokers() {
-    return this.remote.stage.nodes.flatMap(({ server }) => server?.broker ?? [])
-  }
-
-  pushesTo(fetcher: 'follower' | 'consumer' | 'worker') {
-    return this.brokers.reduce((sum, { counters }) => sum + counters.pushes[fetcher], 0)
-  }
-
-  async run<T>(work: () => Promise<T>) {
-    const result = work()
-    await this.remote.timed(result)
-    return result
+    return new Distance(stage, roundTripMs)
   }
 
   async topic(options: { partitions?: number; keyIndex?: boolean; queue?: boolean } = {}) {
@@ -61,9 +47,9 @@ export class Distance {
   }
 
   async roundTrips(work: () => Promise<unknown>) {
-    const startMs = this.nowMs
+    const startMs = this.stage.nowMs
     await work()
-    return (this.nowMs - startMs) / this.roundTripMs
+    return (this.stage.nowMs - startMs) / this.roundTripMs
   }
 
   /** The median of calls that overlap. */
@@ -85,6 +71,11 @@ export class Distance {
     }
     return Math.max(...times.slice(10))
   }
+}
+
+export function pushesTo(stage: Stage, fetcher: 'follower' | 'consumer' | 'worker'): number {
+  const brokers = stage.nodes.flatMap(({ server }) => server?.broker ?? [])
+  return brokers.reduce((sum, { counters }) => sum + counters.pushes[fetcher], 0)
 }
 
 const median = (values: number[]) => values.sort((a, b) => a - b)[values.length >> 1]!

@@ -1,14 +1,15 @@
 // Pushes where they meet other features, on virtual time.
+
 import { expect, test } from 'vitest'
 import { HEALTHY_DISK } from '../../../src/testing/simulation/simulated-disk.ts'
-import { Distance } from './distance.ts'
-import { topic } from './remote.ts'
+import { Distance, pushesTo } from './distance.ts'
+import { timed, topic } from './remote.ts'
 
 const upTo = (count: number) => Array.from({ length: count }, (_, i) => i)
 
 /** A producer and an operator next to the brokers. */
 function nearby(distance: Distance, valueBytes = 10) {
-  const client = distance.remote.stage.newClient()
+  const client = distance.stage.newClient()
   const producer = client.producer()
   const send = () => producer.send({ topic, value: new Uint8Array(valueBytes) })
   return { client, load: (roundTrips: number) => distance.steady(send, 10, roundTrips) }
@@ -25,7 +26,7 @@ function read(distance: Distance, options = {}) {
 
 async function nodesOf(distance: Distance) {
   const { leader } = (await distance.client.admin.describeTopic(topic)).partitions[0]!
-  const { cluster } = distance.remote.stage
+  const { cluster } = distance.stage
   return { leader: cluster.node(leader!), follower: cluster.node((leader! % 3) + 1) }
 }
 
@@ -36,7 +37,7 @@ function scenario(
 ) {
   test(name, async () => {
     const distance = await Distance.start(...start)
-    await distance.run(() => run(distance))
+    await timed(distance.stage, run(distance))
   })
 }
 
@@ -45,17 +46,19 @@ scenario('all links are fast -> nothing is pushed', ['brokers', 0.2], async (dis
   await distance.sleep(10_000)
   await nearby(distance).load(100)
   await distance.sleep(100)
-  expect([offsets.length, distance.pushesTo('follower'), distance.pushesTo('consumer')]).toEqual([
-    1_000, 0, 0,
-  ])
+  expect([
+    offsets.length,
+    pushesTo(distance.stage, 'follower'),
+    pushesTo(distance.stage, 'consumer'),
+  ]).toEqual([1_000, 0, 0])
 })
 
 scenario(
   'a link of 2 ms -> a write needs a push and a report for each follower, and few fetches',
   ['brokers', 2],
   async (distance) => {
-    const { network } = distance.remote.stage
-    const producer = distance.remote.stage.newClient().producer()
+    const { network } = distance.stage
+    const producer = distance.stage.newClient().producer()
     const write = async (count: number) => {
       const before = network.counts.messagesSent
       for (let i = 0; i < count; i++) await producer.send({ topic, value: 'v' })
@@ -92,11 +95,11 @@ scenario(
     const { load } = nearby(distance)
     const { leader } = await nodesOf(distance)
     await load(20)
-    const before = distance.pushesTo('follower')
-    for (const node of distance.remote.stage.nodes)
+    const before = pushesTo(distance.stage, 'follower')
+    for (const node of distance.stage.nodes)
       if (node !== leader) node.disk.extraDelayMs = (kind) => (kind === 'read' ? 0 : 150)
     expect(await load(20)).toBeGreaterThan(2.5)
-    expect(distance.pushesTo('follower') - before).toBeLessThan(0.7 * before)
+    expect(pushesTo(distance.stage, 'follower') - before).toBeLessThan(0.7 * before)
   },
 )
 
@@ -125,7 +128,7 @@ scenario(
     const { leader } = await nodesOf(distance)
     const producer = nearby(distance).client.producer()
     for (let i = 0; i < 50; i++) await producer.send({ topic, value: 'v' })
-    const followers = distance.remote.stage.nodes.filter((node) => node !== leader)
+    const followers = distance.stage.nodes.filter((node) => node !== leader)
     leader.kill()
     await distance.sleep(3)
     const lost = followers.map(({ server }) => [
@@ -143,10 +146,10 @@ for (const far of ['brokers', 'client'] as const)
       async (distance) => {
         const { offsets } = read(distance, { readFrom })
         const { leader } = await nodesOf(distance)
-        const { cluster, network } = distance.remote.stage
+        const { cluster, network } = distance.stage
         const loading = nearby(distance).load(80)
         await distance.sleep(30)
-        expect(distance.pushesTo(far === 'client' ? 'consumer' : 'follower')).toBeGreaterThan(20)
+        expect(pushesTo(distance.stage, far === 'client' ? 'consumer' : 'follower')).toBeGreaterThan(20)
         network.partition([
           [leader.name],
           cluster.nodes.filter((one) => one !== leader).map(({ name }) => name),
@@ -195,7 +198,7 @@ scenario(
     await consumer.ready()
     await distance.sleep(20)
     await nearby(distance, 1_000).load(20)
-    expect(distance.pushesTo('consumer')).toBeGreaterThan(20)
+    expect(pushesTo(distance.stage, 'consumer')).toBeGreaterThan(20)
     expect(consumer.health().bufferedBytes).toBeLessThanOrEqual(65_536 + 1_100)
     const offsets = []
     for await (const { offset } of consumer) if (offsets.push(offset) === 200) break
@@ -219,7 +222,7 @@ scenario(
     }
     await distance.sleep(3)
     expect(offsets).toEqual(committed)
-    expect(distance.pushesTo('consumer')).toBeGreaterThan(20)
+    expect(pushesTo(distance.stage, 'consumer')).toBeGreaterThan(20)
   },
 )
 
@@ -229,7 +232,7 @@ scenario('a consumer has a quota -> pushes count against it', ['client'], async 
   const { offsets } = read(distance)
   await distance.sleep(20)
   await load(400)
-  expect(distance.pushesTo('consumer')).toBeGreaterThan(0)
+  expect(pushesTo(distance.stage, 'consumer')).toBeGreaterThan(0)
   expect(offsets.length).toBeLessThan(2_700)
 })
 
@@ -273,7 +276,7 @@ scenario(
     await loading
     await distance.sleep(40)
     expect(started.sort((a, b) => a - b)).toEqual(upTo(300))
-    expect(distance.pushesTo('worker')).toBeGreaterThan(20)
+    expect(pushesTo(distance.stage, 'worker')).toBeGreaterThan(20)
   },
 )
 

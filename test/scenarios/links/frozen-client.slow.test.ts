@@ -1,6 +1,16 @@
 import { describe, expect, it } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
-import { PLATFORMS, REMOTE, Remote, takeRecords, topic } from './remote.ts'
+import {
+  fill,
+  limitLinks,
+  PLATFORMS,
+  REMOTE,
+  Remote,
+  startWithTopic,
+  takeRecords,
+  timed,
+  topic,
+} from './remote.ts'
 
 type MakeCall = (client: Client, remote: Remote) => () => Promise<unknown>
 
@@ -29,34 +39,37 @@ describe.each(PLATFORMS)('a client that is frozen between calls, in %s', (platfo
   it.each(CALLS)(
     '%s after a NAT has forgotten the connection -> recovers as fast each time',
     async (_name, make) => {
-      const remote = await Remote.start()
+      const stage = await startWithTopic()
+      const remote = new Remote(stage)
       const call = make(remote.remoteClient(platform), remote)
-      await remote.timed(call())
+      await timed(stage, call())
       for (const frozenMs of [1_000, 1_000, 1_000, 60_000, 1_000, 5_000]) {
         remote.forgetConnections()
         await remote.freeze(frozenMs)
-        expect(await remote.timed(call())).toBeLessThan(2_000)
+        expect(await timed(stage, call())).toBeLessThan(2_000)
       }
     },
   )
 
   it('connections that are forgotten without a freeze -> recovers as fast each time', async () => {
-    const remote = await Remote.start()
+    const stage = await startWithTopic()
+    const remote = new Remote(stage)
     const call = sending(10)(remote.remoteClient(platform), remote)
-    await remote.timed(call())
+    await timed(stage, call())
     for (let i = 0; i < 4; i++) {
       remote.forgetConnections()
-      expect(await remote.timed(call())).toBeLessThan(2_000)
+      expect(await timed(stage, call())).toBeLessThan(2_000)
     }
   })
 
   it('no broker answered in the first call -> a consumer of the next call makes its own attempts', async () => {
-    const remote = await Remote.start()
-    await remote.fill({ count: 1, bytes: 1 })
-    const { network } = remote.stage
+    const stage = await startWithTopic()
+    const remote = new Remote(stage)
+    await fill(stage, { count: 1, bytes: 1 })
+    const { network } = stage
     const client = remote.remoteClient(platform)
     const call = (): Promise<number> =>
-      remote.timed(takeRecords(client.consumer({ topic, from: 'beginning' }), 1))
+      timed(stage, takeRecords(client.consumer({ topic, from: 'beginning' }), 1))
     network.setLink(REMOTE, 'node-1', { refuseDials: true })
     await expect(call()).rejects.toMatchObject({ code: 'BOOTSTRAP_UNREACHABLE' })
     network.heal()
@@ -74,17 +87,18 @@ describe.each(PLATFORMS)('a client that is frozen between calls, in %s', (platfo
     'past all its deadlines, while it waits for %s',
     (what) => {
       it.each(INTERRUPTED)('%s -> succeeds after the freeze', async (_name, begin) => {
-        const remote = await Remote.start()
-        await remote.fill({ count: 1, bytes: 1 })
-        remote.limit('up', Number.POSITIVE_INFINITY)
+        const stage = await startWithTopic()
+        const remote = new Remote(stage)
+        await fill(stage, { count: 1, bytes: 1 })
+        limitLinks(stage, 'up', Number.POSITIVE_INFINITY)
         const client = remote.remoteClient(platform)
         if (what === 'a forgotten connection')
-          await remote.timed(client.producer().send({ topic, value: 'x' }))
+          await timed(stage, client.producer().send({ topic, value: 'x' }))
         remote.forgetConnections()
         const call = begin(client)
-        await remote.stage.pass(1)
+        await stage.pass(1)
         await remote.freeze(150_000)
-        expect(await remote.timed(call)).toBeLessThan(2_000)
+        expect(await timed(stage, call)).toBeLessThan(2_000)
       })
     },
   )

@@ -20,6 +20,26 @@ export const MBIT = 125
 
 export const REMOTE = 'remote'
 
+export async function startWithTopic(
+  options: {
+    readonly nodes?: number
+    readonly voters?: number
+    readonly partitions?: number
+    readonly settings?: Readonly<Record<string, number | string>>
+    readonly beforeStart?: (stage: Stage) => void
+  } = {},
+): Promise<Stage> {
+  const { nodes = 1, voters = 1, partitions = 1, settings = {} } = options
+  const stage = new Stage({ seed: 1, nodes, voters, settings })
+  options.beforeStart?.(stage)
+  await stage.start()
+  const client = stage.newClient()
+  await stage.done(client.admin.createTopic({ name: topic, partitions, replicationFactor: nodes }))
+  await stage.done(client.close())
+  return stage
+}
+
+/** The machine of the remote clients, with its own clock, log and connections. */
 export class Remote {
   readonly stage: Stage
   readonly clock: SimulatedClock
@@ -27,28 +47,9 @@ export class Remote {
   /** The connections that the remote client has opened. */
   readonly channels: SimulatedChannel[] = []
 
-  private constructor(stage: Stage) {
+  constructor(stage: Stage) {
     this.stage = stage
     this.clock = new SimulatedClock({ kernel: stage.kernel, onCall: () => {} })
-  }
-
-  static async start(
-    options: {
-      readonly nodes?: number
-      readonly voters?: number
-      readonly partitions?: number
-      readonly settings?: Readonly<Record<string, number | string>>
-      readonly beforeStart?: (stage: Stage) => void
-    } = {},
-  ): Promise<Remote> {
-    const { nodes = 1, voters = 1, partitions = 1, settings = {} } = options
-    const stage = new Stage({ seed: 1, nodes, voters, settings })
-    options.beforeStart?.(stage)
-    await stage.start()
-    const client = stage.newClient()
-    await stage.done(client.admin.createTopic({ name: topic, partitions, replicationFactor: nodes }))
-    await stage.done(client.close())
-    return new Remote(stage)
   }
 
   /** For work in the background: its error fails the next timed step. */
@@ -84,15 +85,6 @@ export class Remote {
     return new Client({ bootstrap: cluster.bootstrap, settings: resolveClientSettings({}), environment })
   }
 
-  /** Sets the speed between the remote client and all nodes. The buffers on the way hold any amount. */
-  limit(direction: 'up' | 'down', bytesPerMs: number, latencyMs = 20): void {
-    const link = { bytesPerMs, latency: { minMs: latencyMs, meanMs: latencyMs } }
-    for (const { name } of this.stage.nodes) {
-      if (direction === 'up') this.stage.network.setLink(REMOTE, name, link)
-      else this.stage.network.setLink(name, REMOTE, link)
-    }
-  }
-
   /** Drops all further bytes of the open connections without a reset, as a NAT does that has forgotten them. */
   forgetConnections(): void {
     for (const channel of this.channels) Object.assign(channel, { send() {}, ping() {}, receive() {} })
@@ -103,27 +95,37 @@ export class Remote {
     await this.stage.pass(ms)
     this.clock.resume()
   }
+}
 
-  /** Sends records of this size round the partitions. @returns the virtual milliseconds that this took */
-  fill(
-    records: { readonly count: number; readonly bytes: number; readonly partitions?: number },
-    producer = this.stage.newClient().producer(),
-  ): Promise<number> {
-    const { count, bytes, partitions = 1 } = records
-    const value = new Uint8Array(bytes)
-    const sends = Array.from({ length: count }, (_, i) =>
-      producer.send({ topic, partition: i % partitions, value }),
-    )
-    return this.timed(Promise.all(sends))
+/** Sets the speed between the remote client and all nodes. The buffers on the way hold any amount. */
+export function limitLinks(stage: Stage, direction: 'up' | 'down', bytesPerMs: number, latencyMs = 20): void {
+  const link = { bytesPerMs, latency: { minMs: latencyMs, meanMs: latencyMs } }
+  for (const { name } of stage.nodes) {
+    if (direction === 'up') stage.network.setLink(REMOTE, name, link)
+    else stage.network.setLink(name, REMOTE, link)
   }
+}
 
-  /** @returns the virtual milliseconds that the work took */
-  async timed(work: Promise<unknown>): Promise<number> {
-    const startMs = this.stage.nowMs
-    await this.stage.done(work, 600_000)
-    expect(this.stage.failures).toEqual([])
-    return this.stage.nowMs - startMs
-  }
+/** Sends records of this size round the partitions. @returns the virtual milliseconds that this took */
+export function fill(
+  stage: Stage,
+  records: { readonly count: number; readonly bytes: number; readonly partitions?: number },
+  producer = stage.newClient().producer(),
+): Promise<number> {
+  const { count, bytes, partitions = 1 } = records
+  const value = new Uint8Array(bytes)
+  const sends = Array.from({ length: count }, (_, i) =>
+    producer.send({ topic, partition: i % partitions, value }),
+  )
+  return timed(stage, Promise.all(sends))
+}
+
+/** @returns the virtual milliseconds that the work took */
+export async function timed(stage: Stage, work: Promise<unknown>): Promise<number> {
+  const startMs = stage.nowMs
+  await stage.done(work, 600_000)
+  expect(stage.failures).toEqual([])
+  return stage.nowMs - startMs
 }
 
 /** Hides the unfinished messages and the pings of a channel. */

@@ -1,6 +1,8 @@
 // Pins how many round trips each operation takes (benchmarks/round-trips measures them on real processes).
+
 import { expect, test } from 'vitest'
 import { Distance, type Far } from './distance.ts'
+import { timed } from './remote.ts'
 
 type Measure = (distance: Distance) => Promise<number>
 
@@ -50,7 +52,7 @@ const orderedJob =
     const starts: number[][] = [[], [], []]
     await topic.sendAll(Array.from({ length: 90 }, (_, i) => ({ key: 'k', partition: i % 3, value: i })))
     const options = { orderByKey: true, concurrency: 10, limit: 90 }
-    await topic.work('g', ({ partition }) => void starts[partition]!.push(distance.nowMs), options).done
+    await topic.work('g', ({ partition }) => void starts[partition]!.push(distance.stage.nowMs), options).done
     return pick(...starts.map((times) => (times[29]! - times[5]!) / 24 / distance.roundTripMs))
   }
 
@@ -85,7 +87,9 @@ test.each<[Far, number, string, number, Measure]>([
   ['client', 100, 'the first send in a browser, with two TCP handshakes,', 6.1, firstSend('a browser')],
 ])('distant %s, %i ms: %s takes at most %f round trips', async (far, roundTripMs, _, limit, measure) => {
   const distance = await Distance.start(far, roundTripMs)
-  const roundTrips = await distance.run(() => measure(distance))
+  const measuring = measure(distance)
+  await timed(distance.stage, measuring)
+  const roundTrips = await measuring
   expect(roundTrips).toBeGreaterThanOrEqual(1)
   expect(roundTrips).toBeLessThanOrEqual(limit)
 })

@@ -1,15 +1,26 @@
 // Clients on both sides of the link to a standby.
+
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type Client, json, type ReadFrom, text } from '../../../src/client/browser.ts'
 import { Connection } from '../../../src/io/net/connection.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
+import type { Stage } from '../../support/stage.ts'
 import { imageOn } from '../recovery/operator.ts'
-import { Regions } from './regions.ts'
+import {
+  addStandby,
+  createJsonTopic,
+  failOver,
+  leaderOf,
+  setStandbyBlocked,
+  standbyStatus,
+  startRegions,
+  untilPoint,
+  valuesOf,
+} from './regions.ts'
 
 const FORMAT = { key: text(), value: json() }
 
-function clientIn(regions: Regions, rack: 'near' | 'far', bootstrapNodes = regions.ordinaryIds) {
-  const { stage } = regions
+function clientIn(stage: Stage, rack: 'near' | 'far', bootstrapNodes = stage.voterIds) {
   const { client, name } = stage.cluster.client({ bootstrapNodes, options: { rack } })
   const setBlocked = (blocked: boolean, ...ids: readonly number[]): void => {
     for (const id of ids) {
@@ -21,14 +32,14 @@ function clientIn(regions: Regions, rack: 'near' | 'far', bootstrapNodes = regio
 }
 
 /** In virtual time. */
-async function durationMs(regions: Regions, work: () => Promise<unknown>): Promise<number> {
-  const startMs = regions.stage.nowMs
-  await regions.done(work(), 120_000)
-  return regions.stage.nowMs - startMs
+async function durationMs(stage: Stage, work: () => Promise<unknown>): Promise<number> {
+  const startMs = stage.nowMs
+  await stage.done(work(), 120_000)
+  return stage.nowMs - startMs
 }
 
-async function readWith(regions: Regions, client: Client, options: { readFrom: ReadFrom; after?: string }) {
-  const { records, brokerId } = await regions.done(client.read({ topic: 't', from: 'beginning', ...options }))
+async function readWith(stage: Stage, client: Client, options: { readFrom: ReadFrom; after?: string }) {
+  const { records, brokerId } = await stage.done(client.read({ topic: 't', from: 'beginning', ...options }))
   return { count: records.length, brokerId }
 }
 
@@ -53,27 +64,27 @@ describe('reads in the region of a standby', () => {
   it.each(['nearest', 4] as const)(
     'readFrom %s with a token -> the standby serves the own write',
     async (readFrom) => {
-      const regions = await Regions.start()
-      await regions.topic('t', { configs: { 'cleanup.policy': 'compact', 'key.index': 'true' } })
-      await regions.untilPoint()
-      const { client, setBlocked } = clientIn(regions, 'far')
+      const stage = await startRegions()
+      await createJsonTopic(stage, 't', { configs: { 'cleanup.policy': 'compact', 'key.index': 'true' } })
+      await untilPoint(stage)
+      const { client, setBlocked } = clientIn(stage, 'far')
       const topic = client.topic('t', FORMAT)
       for (const count of [1, 2, 3]) {
-        const { token } = await regions.done(topic.send(count, { key: 'k' }))
-        expect(await readWith(regions, client, { readFrom, after: token })).toEqual({ count, brokerId: 4 })
+        const { token } = await stage.done(topic.send(count, { key: 'k' }))
+        expect(await readWith(stage, client, { readFrom, after: token })).toEqual({ count, brokerId: 4 })
       }
-      await regions.done(topic.get('k'))
-      const { token } = await regions.done(topic.send('last', { key: 'k' }))
-      setBlocked(true, ...regions.ordinaryIds)
-      expect(await regions.done(topic.get('k', { readFrom, after: token }))).toMatchObject({ value: 'last' })
+      await stage.done(topic.get('k'))
+      const { token } = await stage.done(topic.send('last', { key: 'k' }))
+      setBlocked(true, ...stage.voterIds)
+      expect(await stage.done(topic.get('k', { readFrom, after: token }))).toMatchObject({ value: 'last' })
     },
   )
 
   it('a consumer, a group and a table -> go on while only the standby is in their reach', async () => {
-    const regions = await Regions.start()
-    const writer = await regions.topic('t', { configs: { 'cleanup.policy': 'compact' } })
-    await regions.done(writer.send('first', { key: 'k' }))
-    const { client, setBlocked } = clientIn(regions, 'far')
+    const stage = await startRegions()
+    const writer = await createJsonTopic(stage, 't', { configs: { 'cleanup.policy': 'compact' } })
+    await stage.done(writer.send('first', { key: 'k' }))
+    const { client, setBlocked } = clientIn(stage, 'far')
     const topic = client.topic('t', FORMAT)
     const seen: string[] = []
     const consumer = { readFrom: 'nearest' } as const
@@ -87,77 +98,77 @@ describe('reads in the region of a standby', () => {
         if (value === 'third') break
       }
     })()
-    const table = await regions.done(topic.table(consumer))
+    const table = await stage.done(topic.table(consumer))
     // The new topic had not reached the standby. The fallback to the leader ends with the first record after 6 s.
-    await regions.stage.pass(8_000)
-    await regions.done(table.set('k', 'second'))
+    await stage.pass(8_000)
+    await stage.done(table.set('k', 'second'))
     expect(table.get('k')).toBe('second')
-    await regions.stage.pass(2_000)
+    await stage.pass(2_000)
 
-    setBlocked(true, ...regions.ordinaryIds)
-    await regions.done(writer.send('third', { key: 'k' }))
-    await regions.stage.until(() => seen.length === 6 && table.get('k') === 'third', 1_000)
-    setBlocked(false, ...regions.ordinaryIds)
-    await regions.done(Promise.all([reading, worker.close(), table.close()]))
+    setBlocked(true, ...stage.voterIds)
+    await stage.done(writer.send('third', { key: 'k' }))
+    await stage.until(() => seen.length === 6 && table.get('k') === 'third', 1_000)
+    setBlocked(false, ...stage.voterIds)
+    await stage.done(Promise.all([reading, worker.close(), table.close()]))
   })
 
   it("'any', or 'nearest' in the main region -> never the standby, even if it is the only other copy", async () => {
-    const regions = await Regions.start({ ordinary: 1 })
-    await regions.done((await regions.topic('t')).send('a'))
-    await regions.untilPoint()
-    const [far, near] = [clientIn(regions, 'far').client, clientIn(regions, 'near').client]
-    expect(await readWith(regions, far, { readFrom: 'any' })).toEqual({ count: 1, brokerId: 1 })
-    expect(await readWith(regions, near, { readFrom: 'nearest' })).toEqual({ count: 1, brokerId: 1 })
-    expect(await readWith(regions, far, { readFrom: 'nearest' })).toEqual({ count: 1, brokerId: 2 })
+    const stage = await startRegions({ ordinary: 1 })
+    await stage.done((await createJsonTopic(stage, 't')).send('a'))
+    await untilPoint(stage)
+    const [far, near] = [clientIn(stage, 'far').client, clientIn(stage, 'near').client]
+    expect(await readWith(stage, far, { readFrom: 'any' })).toEqual({ count: 1, brokerId: 1 })
+    expect(await readWith(stage, near, { readFrom: 'nearest' })).toEqual({ count: 1, brokerId: 1 })
+    expect(await readWith(stage, far, { readFrom: 'nearest' })).toEqual({ count: 1, brokerId: 2 })
   })
 
   it.each(['behind', 'down'])(
     'the standby is %s -> the leader serves, and later the standby again',
     async (fault) => {
-      const regions = await Regions.start()
-      const writer = await regions.topic('t')
-      await regions.untilPoint()
-      const { client } = clientIn(regions, 'far')
+      const stage = await startRegions()
+      const writer = await createJsonTopic(stage, 't')
+      await untilPoint(stage)
+      const { client } = clientIn(stage, 'far')
       const seen: unknown[] = []
       const worker = client.topic('t', FORMAT).consume('g', ({ value }) => void seen.push(value), {
         from: 'beginning',
         consumer: { readFrom: 'nearest' },
       })
-      await regions.done(worker.ready())
-      expect((await readWith(regions, client, { readFrom: 'nearest' })).brokerId).toBe(4)
-      if (fault === 'down') regions.stage.kill(4)
-      else regions.setBlocked(true)
-      const { token: after } = await regions.done(writer.send('a'))
-      const brokerId = regions.leaderOf('t')
-      expect(await readWith(regions, client, { readFrom: 'nearest', after })).toEqual({ count: 1, brokerId })
-      await regions.stage.until(() => seen.length === 1)
+      await stage.done(worker.ready())
+      expect((await readWith(stage, client, { readFrom: 'nearest' })).brokerId).toBe(4)
+      if (fault === 'down') stage.kill(4)
+      else setStandbyBlocked(stage, true)
+      const { token: after } = await stage.done(writer.send('a'))
+      const brokerId = leaderOf(stage, 't')
+      expect(await readWith(stage, client, { readFrom: 'nearest', after })).toEqual({ count: 1, brokerId })
+      await stage.until(() => seen.length === 1)
 
-      if (fault === 'down') await regions.stage.start(4)
-      else regions.setBlocked(false)
-      await regions.stage.pass(15_000)
-      await readWith(regions, client, { readFrom: 'nearest' })
-      await regions.stage.pass(1_000)
-      expect(await readWith(regions, client, { readFrom: 'nearest', after })).toEqual({
+      if (fault === 'down') await stage.start(4)
+      else setStandbyBlocked(stage, false)
+      await stage.pass(15_000)
+      await readWith(stage, client, { readFrom: 'nearest' })
+      await stage.pass(1_000)
+      expect(await readWith(stage, client, { readFrom: 'nearest', after })).toEqual({
         count: 1,
         brokerId: 4,
       })
-      await regions.done(worker.close())
+      await stage.done(worker.close())
     },
   )
 
   it('table: an invalid readFrom -> refused', async () => {
-    const regions = await Regions.start({ ordinary: 1, startsStandbys: false })
-    const table = regions.client.topic('t', FORMAT).table({ readFrom: 'far' as ReadFrom })
+    const stage = await startRegions({ ordinary: 1, startsStandbys: false })
+    const table = stage.client.topic('t', FORMAT).table({ readFrom: 'far' as ReadFrom })
     await expect(table).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
   })
 })
 
 describe('a client in the main region', () => {
   it('SBY-03: it was connected only to the standby, whose link then stalls -> no call waits for it', async () => {
-    const regions = await Regions.start()
-    const { client, setBlocked } = clientIn(regions, 'near', [4])
+    const stage = await startRegions()
+    const { client, setBlocked } = clientIn(stage, 'near', [4])
     const { admin } = client
-    expect((await regions.done(admin.describeCluster())).brokers.map(({ isStandby }) => isStandby)).toEqual([
+    expect((await stage.done(admin.describeCluster())).brokers.map(({ isStandby }) => isStandby)).toEqual([
       ...[undefined, undefined, undefined],
       true,
     ])
@@ -180,27 +191,27 @@ describe('a client in the main region', () => {
       deleteTopic: () => admin.deleteTopic('t'),
     }
     for (const [name, call] of Object.entries(calls))
-      expect.soft(await durationMs(regions, call), name).toBeLessThan(1_000)
+      expect.soft(await durationMs(stage, call), name).toBeLessThan(1_000)
   })
 
   it('the ordinary brokers respond with a retriable error -> the standby is not asked', async () => {
-    const regions = await Regions.start()
-    const { admin } = clientIn(regions, 'near').client
-    await regions.done(admin.describeCluster())
+    const stage = await startRegions()
+    const { admin } = clientIn(stage, 'near').client
+    await stage.done(admin.describeCluster())
     const asked = refuse('list-partition-reassignments', new VltavaError('NOT_CONTROLLER'))
-    await expect(regions.done(admin.listReassignments())).rejects.toMatchObject({ code: 'NOT_CONTROLLER' })
+    await expect(stage.done(admin.listReassignments())).rejects.toMatchObject({ code: 'NOT_CONTROLLER' })
     expect(asked.size).toBe(3)
   })
 
   it('the link to the standby is cut -> changes that wait for all brokers still succeed', async () => {
-    const regions = await Regions.start()
-    const { client, setBlocked } = clientIn(regions, 'near')
+    const stage = await startRegions()
+    const { client, setBlocked } = clientIn(stage, 'near')
     setBlocked(true, 4)
-    regions.setBlocked(true)
-    await regions.done(
+    setStandbyBlocked(stage, true)
+    await stage.done(
       client.admin.acls.add({ principal: 'User:a', operation: 'read', resource: 'topic', name: 't' }),
     )
-    expect((await regions.done(client.admin.surveys.brokers())).map(({ error }) => error === null)).toEqual([
+    expect((await stage.done(client.admin.surveys.brokers())).map(({ error }) => error === null)).toEqual([
       true,
       true,
       true,
@@ -209,38 +220,37 @@ describe('a client in the main region', () => {
   })
 
   it('the standby was fenced, and the lost brokers use up each deadline -> it still finds the recovered node', async () => {
-    const regions = await Regions.start()
-    await regions.topic('t')
-    await regions.untilPoint()
-    const { client, name } = regions.stage.cluster.client({
-      bootstrapNodes: regions.ordinaryIds,
+    const stage = await startRegions()
+    await createJsonTopic(stage, 't')
+    await untilPoint(stage)
+    const { client, name } = stage.cluster.client({
+      bootstrapNodes: stage.voterIds,
       options: { requestTimeoutMs: 8_000 },
     })
     const topic = client.topic('t', FORMAT)
-    regions.setBlocked(true)
-    await regions.stage.until(() => imageOn(regions.stage, 1).brokers.get(4)!.fenced)
-    await regions.done(topic.send('lost'))
-    for (const id of regions.ordinaryIds)
-      regions.stage.network.partition([[name], [regions.stage.node(id).name]])
-    await regions.failOver()
-    await regions.done(topic.send('new'), 120_000)
-    expect(await regions.values('t')).toEqual(['new'])
+    setStandbyBlocked(stage, true)
+    await stage.until(() => imageOn(stage, 1).brokers.get(4)!.fenced)
+    await stage.done(topic.send('lost'))
+    for (const id of stage.voterIds) stage.network.partition([[name], [stage.node(id).name]])
+    await failOver(stage)
+    await stage.done(topic.send('new'), 120_000)
+    expect(await valuesOf(stage, 't')).toEqual(['new'])
   })
 
   it('it has used the standby as a last resort, and the others return -> it leaves the standby', async () => {
-    const regions = await Regions.start()
-    const { client, setBlocked } = clientIn(regions, 'near')
+    const stage = await startRegions()
+    const { client, setBlocked } = clientIn(stage, 'near')
     const describeCluster = () => client.admin.describeCluster()
-    await regions.done(describeCluster())
-    setBlocked(true, ...regions.ordinaryIds)
-    await regions.done(describeCluster())
-    expect(await durationMs(regions, describeCluster)).toBeLessThan(1_000)
-    setBlocked(false, ...regions.ordinaryIds)
-    await regions.stage.pass(10_000)
-    await regions.done(describeCluster())
-    await regions.stage.pass(2_000)
+    await stage.done(describeCluster())
+    setBlocked(true, ...stage.voterIds)
+    await stage.done(describeCluster())
+    expect(await durationMs(stage, describeCluster)).toBeLessThan(1_000)
+    setBlocked(false, ...stage.voterIds)
+    await stage.pass(10_000)
+    await stage.done(describeCluster())
+    await stage.pass(2_000)
     setBlocked(true, 4)
-    expect(await durationMs(regions, describeCluster)).toBeLessThan(1_000)
+    expect(await durationMs(stage, describeCluster)).toBeLessThan(1_000)
   })
 })
 
@@ -248,28 +258,28 @@ describe('standbys.list', () => {
   it.each([3_600_000, -3_600_000])(
     "SBY-08: the link is cut, and the standby's clock is off by %i ms -> the age grows on both sides",
     async (wallAheadMs) => {
-      const regions = await Regions.start({ startsStandbys: false })
-      regions.stage.node(4).clockSettings = { wallAheadMs }
-      await regions.addStandby()
-      await regions.stage.pass(3_000)
-      const [near, far] = [clientIn(regions, 'near'), clientIn(regions, 'far', [1, 2, 3, 4])]
+      const stage = await startRegions({ startsStandbys: false })
+      stage.node(4).clockSettings = { wallAheadMs }
+      await addStandby(stage)
+      await stage.pass(3_000)
+      const [near, far] = [clientIn(stage, 'near'), clientIn(stage, 'far', [1, 2, 3, 4])]
       for (const { client } of [near, far]) {
-        await regions.done(client.admin.describeCluster())
-        expect((await regions.status(client)).pointAgeMs).toBeLessThan(4_000)
+        await stage.done(client.admin.describeCluster())
+        expect((await standbyStatus(stage, client)).pointAgeMs).toBeLessThan(4_000)
       }
-      const { kernel } = regions.stage
+      const { kernel } = stage
       const cutAtMs = kernel.nowMs
-      const newcomer = clientIn(regions, 'far', [1, 2, 3, 4])
-      regions.setBlocked(true)
+      const newcomer = clientIn(stage, 'far', [1, 2, 3, 4])
+      setStandbyBlocked(stage, true)
       near.setBlocked(true, 4)
-      for (const side of [far, newcomer]) side.setBlocked(true, ...regions.ordinaryIds)
-      regions.stage.node(4).currentIncarnation!.clock.jumpWall(-2 * wallAheadMs)
+      for (const side of [far, newcomer]) side.setBlocked(true, ...stage.voterIds)
+      stage.node(4).currentIncarnation!.clock.jumpWall(-2 * wallAheadMs)
 
       for (const waitMs of [20_000, 60_000]) {
-        await regions.stage.pass(waitMs)
+        await stage.pass(waitMs)
         for (const side of [near, far, newcomer]) {
           const askedAtMs = kernel.nowMs
-          const [status] = await regions.done(side.client.admin.standbys.list(), 2_500)
+          const [status] = await stage.done(side.client.admin.standbys.list(), 2_500)
           expect(status).toMatchObject({ nodeId: 4, state: 'silent' })
           expect(status!.isStale).toBe(side === near ? undefined : true)
           expect(status!.pointAgeMs).toBeGreaterThanOrEqual(askedAtMs - cutAtMs)
@@ -280,13 +290,13 @@ describe('standbys.list', () => {
   )
 
   it('SBY-08: another controller is elected while the link is cut -> the age is unknown, not fresh', async () => {
-    const regions = await Regions.start()
-    const { quorum } = regions.client.admin
-    regions.setBlocked(true)
-    const { leaderId } = await regions.done(quorum.describe())
-    await regions.done(quorum.transferController({ nodeId: (leaderId % 3) + 1 }))
-    await regions.stage.pass(20_000)
-    expect(await regions.status(clientIn(regions, 'near').client)).toEqual({
+    const stage = await startRegions()
+    const { quorum } = stage.client.admin
+    setStandbyBlocked(stage, true)
+    const { leaderId } = await stage.done(quorum.describe())
+    await stage.done(quorum.transferController({ nodeId: (leaderId % 3) + 1 }))
+    await stage.pass(20_000)
+    expect(await standbyStatus(stage, clientIn(stage, 'near').client)).toEqual({
       ...{ nodeId: 4, state: 'silent' },
       ...{ reportAgeMs: null, pointAgeMs: null, obstacle: null },
     })

@@ -1,5 +1,20 @@
 import { describe, expect, it } from 'vitest'
-import { EAGER_CLEANUP, large, Regions, SMALL_SEGMENTS } from './regions.ts'
+import type { Stage } from '../../support/stage.ts'
+import {
+  addStandby,
+  createJsonTopic,
+  EAGER_CLEANUP,
+  failOver,
+  freezePoint,
+  large,
+  logOn,
+  SMALL_SEGMENTS,
+  startRegions,
+  stopNode,
+  untilCopied,
+  untilPoint,
+  valuesOf,
+} from './regions.ts'
 
 const settings = {
   ...EAGER_CLEANUP,
@@ -10,12 +25,12 @@ const settings = {
 const TIERED = { ...SMALL_SEGMENTS, 'remote.storage.enable': 'true', 'local.retention.bytes': '0' }
 
 async function sendAll(
-  regions: Regions,
+  stage: Stage,
   topic: { send(value: unknown): Promise<unknown> },
   name: string,
 ): Promise<string[]> {
   const values = Array.from({ length: 8 }, (_, i) => large(`${name} ${i}`))
-  for (const value of values) await regions.done(topic.send(value))
+  for (const value of values) await stage.done(topic.send(value))
   return values
 }
 
@@ -30,84 +45,79 @@ describe('a standby and the object store', () => {
         'remote.storage.cleanup.interval.ms': 500,
         'remote.storage.delete.delay.ms': deleteDelayMs,
       }
-      const regions = await Regions.start({ settings: { ...settings, ...cleanup } })
-      const { stage } = regions
-      const events = await regions.topic('events', { configs: TIERED })
-      const uploadedBelow = () => regions.logOn(4, 'events')!.remoteRange?.endOffset
-      const kept = await sendAll(regions, events, 'kept')
-      await stage.until(() => uploadedBelow() === 8 && regions.logOn(4, 'events')!.localLogStartOffset > 0)
-      await regions.freezePoint()
-      await sendAll(regions, events, 'lost')
+      const stage = await startRegions({ settings: { ...settings, ...cleanup } })
+      const events = await createJsonTopic(stage, 'events', { configs: TIERED })
+      const uploadedBelow = () => logOn(stage, 4, 'events')!.remoteRange?.endOffset
+      const kept = await sendAll(stage, events, 'kept')
+      await stage.until(() => uploadedBelow() === 8 && logOn(stage, 4, 'events')!.localLogStartOffset > 0)
+      await freezePoint(stage)
+      await sendAll(stage, events, 'lost')
       await stage.until(() => uploadedBelow() === 16)
       await stage.pass(5_000)
 
-      const { standby } = await regions.failOver()
+      const { standby } = await failOver(stage)
       expect(standby!.losses).toEqual([
         { topic: 'events', partition: 0, discardedOffsets: 8, unusedObjectsEnd: 16 },
       ])
-      const added = await sendAll(regions, events, 'new')
-      expect(await regions.values('events')).toEqual([...kept, ...added])
+      const added = await sendAll(stage, events, 'new')
+      expect(await valuesOf(stage, 'events')).toEqual([...kept, ...added])
       await stage.until(() => uploadedBelow() === 16, 600_000)
-      expect(await regions.values('events')).toEqual([...kept, ...added])
+      expect(await valuesOf(stage, 'events')).toEqual([...kept, ...added])
     },
   )
 
   it('it is added after the history has left the disks -> it starts after the objects, and a recovery has all records', async () => {
-    const regions = await Regions.start({ settings, startsStandbys: false })
-    const events = await regions.topic('events', { configs: TIERED })
-    const values = await sendAll(regions, events, 'a')
-    await regions.stage.until(() =>
-      [1, 2, 3].every((id) => regions.logOn(id, 'events')!.localLogStartOffset > 0),
-    )
-    await regions.addStandby()
+    const stage = await startRegions({ settings, startsStandbys: false })
+    const events = await createJsonTopic(stage, 'events', { configs: TIERED })
+    const values = await sendAll(stage, events, 'a')
+    await stage.until(() => [1, 2, 3].every((id) => logOn(stage, id, 'events')!.localLogStartOffset > 0))
+    await addStandby(stage)
 
-    await regions.failOver()
-    expect(await regions.values('events')).toEqual(values)
+    await failOver(stage)
+    expect(await valuesOf(stage, 'events')).toEqual(values)
   })
 
   it.each([false, true])(
     'SBY-01: a topic is restored (in place at first: %s) -> the standby ends with all of its records',
     async (inPlace) => {
-      const regions = await Regions.start({ settings })
-      const { backups, restores } = regions.client.admin
-      const values = await sendAll(regions, await regions.topic('orders'), 'a')
-      await regions.done(backups.create())
-      await regions.done(
-        restores.wait(
-          await regions.done(restores.start({ topic: 'orders', as: 'copy', download: !inPlace })),
-        ),
+      const stage = await startRegions({ settings })
+      const { backups, restores } = stage.client.admin
+      const values = await sendAll(stage, await createJsonTopic(stage, 'orders'), 'a')
+      await stage.done(backups.create())
+      await stage.done(
+        restores.wait(await stage.done(restores.start({ topic: 'orders', as: 'copy', download: !inPlace }))),
       )
-      await regions.untilPoint()
+      await untilPoint(stage)
       if (inPlace) {
         // The objects may go only once the standby has them too.
-        await regions.stop(4)
-        await regions.done(restores.download('copy'))
-        await regions.stage.pass(20_000)
-        expect(regions.logOn(1, 'copy')!.remoteRange).not.toBeNull()
-        await regions.stage.start(4)
-        await regions.done(restores.waitForDownload('copy'))
-        await regions.stage.pass(1_000)
+        await stopNode(stage, 4)
+        await stage.done(restores.download('copy'))
+        await stage.pass(20_000)
+        expect(logOn(stage, 1, 'copy')!.remoteRange).not.toBeNull()
+        await stage.start(4)
+        await stage.done(restores.waitForDownload('copy'))
+        await stage.pass(1_000)
       }
-      expect(regions.logOn(4, 'copy')!.localLogStartOffset).toBe(0)
+      expect(logOn(stage, 4, 'copy')!.localLogStartOffset).toBe(0)
 
-      await regions.failOver()
-      expect(await regions.values('copy')).toEqual(values)
+      await failOver(stage)
+      expect(await valuesOf(stage, 'copy')).toEqual(values)
     },
   )
 
   it('a topic is restored after the point -> the recovery leaves it out, and it can be restored again', async () => {
-    const regions = await Regions.start({ settings })
-    const { backups, restores } = regions.client.admin
-    const values = await sendAll(regions, await regions.topic('orders'), 'a')
-    await regions.done(backups.create())
-    await regions.freezePoint()
+    const stage = await startRegions({ settings })
+    const { backups, restores } = stage.client.admin
+    const values = await sendAll(stage, await createJsonTopic(stage, 'orders'), 'a')
+    await stage.done(backups.create())
+    await freezePoint(stage)
     const restore = async () =>
-      regions.done(restores.wait(await regions.done(restores.start({ topic: 'orders', as: 'copy' }))))
+      stage.done(restores.wait(await stage.done(restores.start({ topic: 'orders', as: 'copy' }))))
     await restore()
-    await regions.untilCopied('copy')
+    await untilCopied(stage, 'copy')
 
-    expect((await regions.failOver()).standby!.droppedTopics).toEqual(['copy'])
+    expect((await failOver(stage)).standby!.droppedTopics).toEqual(['copy'])
     await restore()
-    expect(await regions.values('copy')).toEqual(values)
+    expect(await valuesOf(stage, 'copy')).toEqual(values)
   })
 })

@@ -4,84 +4,103 @@ import { fetchMetadata } from '../../../src/formats/protocol/peer/broker-lifecyc
 import { Connection } from '../../../src/io/net/connection.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { DATA_DIR } from '../../../src/testing/simulation/simulated-cluster.ts'
+import type { Stage } from '../../support/stage.ts'
 import { electAll, recoverNode } from '../recovery/operator.ts'
-import { COMPACTED, EAGER_CLEANUP, large, Regions } from './regions.ts'
+import {
+  addStandby,
+  COMPACTED,
+  clientOf,
+  createJsonTopic,
+  EAGER_CLEANUP,
+  failOver,
+  freezePoint,
+  isOnDisk,
+  large,
+  leaderOf,
+  logOn,
+  recordsOf,
+  setStandbyBlocked,
+  startRegions,
+  stopNode,
+  untilPoint,
+  valuesOf,
+} from './regions.ts'
 
 const COPIES = `${DATA_DIR}/standby-point-logs`
 
-async function problemsOf(regions: Regions, code: string) {
-  const { problems, notices } = await regions.done(regions.stage.newClient().admin.cluster.health())
+async function problemsOf(stage: Stage, code: string) {
+  const { problems, notices } = await stage.done(stage.newClient().admin.cluster.health())
   return [...problems, ...notices].filter((problem) => problem.code === code)
 }
 
 describe('a log that starts later than that of its leader', () => {
   it('an unclean election brings deleted records back -> the other replica copies them before it is in sync', async () => {
-    const regions = await Regions.start()
-    const { client, stage } = regions
-    const orders = await regions.topic('orders', { configs: { 'min.insync.replicas': '1' } })
-    await regions.done(client.admin.reassignPartitions([{ topic: 'orders', partition: 0, replicas: [2, 3] }]))
-    for (const value of ['a', 'b', 'c']) await regions.done(orders.send(value))
-    await regions.stop(3)
-    await regions.done(client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 2 }))
-    await stage.until(() => regions.logOn(4, 'orders')!.logStartOffset === 2)
+    const stage = await startRegions()
+    const { client } = stage
+    const orders = await createJsonTopic(stage, 'orders', { configs: { 'min.insync.replicas': '1' } })
+    await stage.done(client.admin.reassignPartitions([{ topic: 'orders', partition: 0, replicas: [2, 3] }]))
+    for (const value of ['a', 'b', 'c']) await stage.done(orders.send(value))
+    await stopNode(stage, 3)
+    await stage.done(client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 2 }))
+    await stage.until(() => logOn(stage, 4, 'orders')!.logStartOffset === 2)
     stage.kill(2)
     await stage.start(3)
     await stage.pass(10_000)
     await electAll(stage)
     await stage.start(2)
-    await regions.done(client.admin.reassignPartitions([{ topic: 'orders', partition: 0, replicas: [2] }]))
-    await stage.until(() => regions.logOn(3, 'orders') === undefined)
-    expect(await regions.values('orders')).toEqual(['a', 'b', 'c'])
+    await stage.done(client.admin.reassignPartitions([{ topic: 'orders', partition: 0, replicas: [2] }]))
+    await stage.until(() => logOn(stage, 3, 'orders') === undefined)
+    expect(await valuesOf(stage, 'orders')).toEqual(['a', 'b', 'c'])
 
-    await regions.untilPoint()
-    await regions.failOver()
-    expect(await regions.values('orders')).toEqual(['a', 'b', 'c'])
+    await untilPoint(stage)
+    await failOver(stage)
+    expect(await valuesOf(stage, 'orders')).toEqual(['a', 'b', 'c'])
   })
 })
 
 describe('the records that a recovery has given up', () => {
-  async function goBack(before: (regions: Regions) => Promise<unknown> | undefined): Promise<Regions> {
-    const regions = await Regions.start({ ordinary: 1 })
-    const { stage, client } = regions
-    const orders = await regions.topic('orders')
-    for (const value of ['first', 'second']) await regions.done(orders.send(value))
-    await regions.untilPoint()
-    regions.setBlocked(true)
-    await regions.done(orders.send('given up'))
-    await regions.done(client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 1 }))
-    await regions.failOver()
-    regions.setBlocked(false)
-    await before(regions)
-    await regions.done(stage.newClient().admin.standbys.add({ nodeId: 1 }))
+  async function goBack(before: (stage: Stage) => Promise<unknown> | undefined): Promise<Stage> {
+    const stage = await startRegions({ ordinary: 1 })
+    const { client } = stage
+    const orders = await createJsonTopic(stage, 'orders')
+    for (const value of ['first', 'second']) await stage.done(orders.send(value))
+    await untilPoint(stage)
+    setStandbyBlocked(stage, true)
+    await stage.done(orders.send('given up'))
+    await stage.done(client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 1 }))
+    await failOver(stage)
+    setStandbyBlocked(stage, false)
+    await before(stage)
+    await stage.done(stage.newClient().admin.standbys.add({ nodeId: 1 }))
     await stage.start(1)
-    await regions.untilPoint(1)
-    return regions
+    await untilPoint(stage, 1)
+    return stage
   }
 
   it('an old node returns -> it sets them aside, health names the file, and its point has the first record too', async () => {
-    const regions = await goBack(() => undefined)
-    expect(await problemsOf(regions, 'log-tails-saved')).toMatchObject([
+    const stage = await goBack(() => undefined)
+    expect(await problemsOf(stage, 'log-tails-saved')).toMatchObject([
       {
         severity: 'notice',
         message: expect.stringMatching(/Broker 1 .*\/0\.2-2\.\d+\.recovery\.tail \(orders\)$/),
       },
     ])
-    expect(regions.isOnDisk(1, 'given up', `${DATA_DIR}/topics`)).toBe(true)
-    regions.stage.kill(1, 2)
-    await recoverNode(regions.stage, 1)
-    await regions.stage.start(1)
-    expect(await regions.values('orders')).toEqual(['first', 'second'])
+    expect(isOnDisk(stage, 1, 'given up', `${DATA_DIR}/topics`)).toBe(true)
+    stage.kill(1, 2)
+    await recoverNode(stage, 1)
+    await stage.start(1)
+    expect(await valuesOf(stage, 'orders')).toEqual(['first', 'second'])
   })
 
   it.each([3, 5])(
     'the new leader has deleted up to offset %i -> the old node sets its whole log aside',
     async (end) => {
-      const regions = await goBack(async (recovered) => {
-        const client = recovered.stage.newClient()
+      const stage = await goBack(async (recovered) => {
+        const client = recovered.newClient()
         for (let i = 2; i < end; i++) await recovered.done(client.topic('orders', { value: json() }).send(i))
         await recovered.done(client.admin.deleteRecords({ topic: 'orders', partition: 0, before: end }))
       })
-      expect(await problemsOf(regions, 'log-tails-saved')).toMatchObject([
+      expect(await problemsOf(stage, 'log-tails-saved')).toMatchObject([
         { message: expect.stringContaining('/0.1-2.') },
       ])
     },
@@ -90,66 +109,65 @@ describe('the records that a recovery has given up', () => {
 
 describe('an old node whose log is empty at the start of the recovered one', () => {
   it('nothing is written -> it gets a point; later records -> it copies them', async () => {
-    const regions = await Regions.start({ ordinary: 1 })
-    const { client, stage } = regions
-    const orders = await regions.topic('orders')
-    await regions.done(orders.send('deleted'))
-    await regions.done(client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 'end' }))
-    await regions.untilPoint()
-    await regions.failOver()
-    await regions.done(client.admin.standbys.add({ nodeId: 1 }))
+    const stage = await startRegions({ ordinary: 1 })
+    const { client } = stage
+    const orders = await createJsonTopic(stage, 'orders')
+    await stage.done(orders.send('deleted'))
+    await stage.done(client.admin.deleteRecords({ topic: 'orders', partition: 0, before: 'end' }))
+    await untilPoint(stage)
+    await failOver(stage)
+    await stage.done(client.admin.standbys.add({ nodeId: 1 }))
     await stage.start(1)
-    await regions.untilPoint(1)
-    await regions.done(orders.send('new'))
-    await regions.done(client.admin.cluster.moveTo({ nodeIds: [1] }))
-    expect(await regions.values('orders')).toEqual(['new'])
+    await untilPoint(stage, 1)
+    await stage.done(orders.send('new'))
+    await stage.done(client.admin.cluster.moveTo({ nodeIds: [1] }))
+    expect(await valuesOf(stage, 'orders')).toEqual(['new'])
   })
 })
 
 describe('a standby whose only leader returns on an old snapshot', () => {
-  async function rollBack({ isStandbyRestarted = false } = {}): Promise<Regions> {
+  async function rollBack({ isStandbyRestarted = false } = {}): Promise<Stage> {
     const settings = { 'replica.high.watermark.checkpoint.interval.ms': 600_000 }
-    const regions = await Regions.start({ ordinary: 1, settings })
-    const { stage } = regions
-    const orders = await regions.topic('orders')
-    await regions.done(orders.send('a'))
+    const stage = await startRegions({ ordinary: 1, settings })
+    const orders = await createJsonTopic(stage, 'orders')
+    await stage.done(orders.send('a'))
     const restore = stage.node(1).disk.snapshot()
-    await regions.done(orders.send('newer'))
-    await regions.untilPoint()
+    await stage.done(orders.send('newer'))
+    await untilPoint(stage)
     stage.kill(1, ...(isStandbyRestarted ? [2] : []))
     restore()
     await stage.start(1, 2)
     await stage.until(() => stage.events.includes('log-conflict'))
     await stage.pass(20_000)
-    return regions
+    return stage
   }
 
   it.each([false, true])(
     'SBY-07: restarted %s -> the partition stops, health reports the conflict, and a recovery has every record',
     async (isStandbyRestarted) => {
-      const regions = await rollBack({ isStandbyRestarted })
-      expect(regions.leaderOf('orders')).toBeNull()
-      expect(await problemsOf(regions, 'logs-conflict')).toMatchObject([
+      const stage = await rollBack({ isStandbyRestarted })
+      expect(leaderOf(stage, 'orders')).toBeNull()
+      expect(await problemsOf(stage, 'logs-conflict')).toMatchObject([
         { message: expect.stringMatching(/^Standby 2 keeps .* orders\/0 .* offsets 1 to 1$/) },
       ])
-      await regions.failOver()
-      expect(await regions.values('orders')).toEqual(['a', 'newer'])
+      await failOver(stage)
+      expect(await valuesOf(stage, 'orders')).toEqual(['a', 'newer'])
     },
   )
 
   it('the operator promotes it, as health advises -> the partition goes on with every record', async () => {
-    const regions = await rollBack()
-    await regions.done(regions.stage.newClient().admin.standbys.promote({ nodeId: 2 }))
-    await electAll(regions.stage)
-    expect(await regions.values('orders')).toEqual(['a', 'newer'])
+    const stage = await rollBack()
+    await stage.done(stage.newClient().admin.standbys.promote({ nodeId: 2 }))
+    await electAll(stage)
+    expect(await valuesOf(stage, 'orders')).toEqual(['a', 'newer'])
   })
 
-  async function writeOnOldDisk(regions: Regions, restore: () => void): Promise<void> {
-    regions.stage.kill(1, 2)
+  async function writeOnOldDisk(stage: Stage, restore: () => void): Promise<void> {
+    stage.kill(1, 2)
     restore()
-    await regions.stage.start(1)
-    const orders = regions.clientOf(1).topic('orders', { value: json() })
-    for (const value of ['old disk 1', 'old disk 2']) await regions.done(orders.send(value))
+    await stage.start(1)
+    const orders = clientOf(stage, 1).topic('orders', { value: json() })
+    for (const value of ['old disk 1', 'old disk 2']) await stage.done(orders.send(value))
   }
 
   it.each([
@@ -158,58 +176,55 @@ describe('a standby whose only leader returns on an old snapshot', () => {
   ])(
     'both have records of their own -> no default choice, also after the promotion; %i is named',
     async (replica, values, saved) => {
-      const regions = await Regions.start({ ordinary: 1 })
-      const { stage } = regions
-      const orders = await regions.topic('orders')
-      await regions.done(orders.send('a'))
+      const stage = await startRegions({ ordinary: 1 })
+      const orders = await createJsonTopic(stage, 'orders')
+      await stage.done(orders.send('a'))
       const restore = stage.node(1).disk.snapshot()
-      await regions.done(orders.send('newer'))
-      await regions.untilPoint()
-      await writeOnOldDisk(regions, restore)
+      await stage.done(orders.send('newer'))
+      await untilPoint(stage)
+      await writeOnOldDisk(stage, restore)
       await stage.start(2)
       await stage.until(() => stage.events.includes('log-conflict'))
       await stage.pass(20_000)
       const { admin } = stage.newClient()
       const plan = (to: number | null) =>
-        regions.done(admin.planUncleanElections({ topic: 'orders', replica: to }))
+        stage.done(admin.planUncleanElections({ topic: 'orders', replica: to }))
       expect((await plan(null))[0]!.error?.message).toMatch(
         /standby 2 has 1 record that broker 1.* repeat the election with --to 2/,
       )
 
-      await regions.done(admin.standbys.promote({ nodeId: 2 }))
+      await stage.done(admin.standbys.promote({ nodeId: 2 }))
       await stage.pass(5_000)
       expect((await plan(null))[0]!.error?.message).toContain('To keep them, name it (--to 2)')
-      await regions.done(admin.electUncleanLeaders(await plan(replica)))
+      await stage.done(admin.electUncleanLeaders(await plan(replica)))
       await stage.pass(5_000)
-      expect(await regions.values('orders')).toEqual(values)
-      expect(await problemsOf(regions, 'log-tails-saved')).toHaveLength(saved)
+      expect(await valuesOf(stage, 'orders')).toEqual(values)
+      expect(await problemsOf(stage, 'log-tails-saved')).toHaveLength(saved)
     },
   )
 
   it('the old disk lacks metadata too -> health advises the recovery on the standby first', async () => {
-    const regions = await Regions.start({ ordinary: 1 })
-    const { stage } = regions
-    await regions.topic('orders')
+    const stage = await startRegions({ ordinary: 1 })
+    await createJsonTopic(stage, 'orders')
     const restore = stage.node(1).disk.snapshot()
-    await regions.topic('newer')
-    await regions.untilPoint()
+    await createJsonTopic(stage, 'newer')
+    await untilPoint(stage)
     await stage.pass(1_000)
-    await writeOnOldDisk(regions, restore)
+    await writeOnOldDisk(stage, restore)
     stage.node(2).start()
     await stage.until(() => stage.events.includes('metadata-conflict'))
     await stage.pass(5_000)
-    const advice = (await problemsOf(regions, 'metadata-conflict')).map((problem) => problem.advice)
+    const advice = (await problemsOf(stage, 'metadata-conflict')).map((problem) => problem.advice)
     expect([...new Set(advice)]).toEqual([
       expect.stringMatching(/To keep those, .* recover .* on the standby/),
     ])
   })
 
   it('the old disk does not know the standby, which runs -> it keeps running, and health reports the conflict', async () => {
-    const regions = await Regions.start({ ordinary: 1, startsStandbys: false })
-    const { stage } = regions
-    await regions.topic('orders')
+    const stage = await startRegions({ ordinary: 1, startsStandbys: false })
+    await createJsonTopic(stage, 'orders')
     const restore = stage.node(1).disk.snapshot()
-    await regions.addStandby()
+    await addStandby(stage)
     await stage.pass(1_000)
     stage.kill(1)
     restore()
@@ -225,76 +240,77 @@ describe('a standby whose only leader returns on an old snapshot', () => {
     await stage.pass(10_000)
     spy.mockRestore()
     expect(stage.failures).toEqual([])
-    expect(await problemsOf(regions, 'metadata-conflict')).not.toEqual([])
+    expect(await problemsOf(stage, 'metadata-conflict')).not.toEqual([])
   })
 
   it('the old disk has used a leader epoch again, and rejoins after a recovery -> it keeps none of its own records', async () => {
-    const regions = await Regions.start({ ordinary: 1 })
-    const { stage } = regions
-    const orders = await regions.topic('orders')
-    await regions.done(orders.send('a'))
+    const stage = await startRegions({ ordinary: 1 })
+    const orders = await createJsonTopic(stage, 'orders')
+    await stage.done(orders.send('a'))
     const restore = stage.node(1).disk.snapshot()
     stage.kill(1)
     await stage.start(1)
-    await regions.done(orders.send('newer'))
-    await regions.untilPoint()
-    await writeOnOldDisk(regions, restore)
-    const lastEpochOn1 = regions.logOn(1, 'orders')!.epochs.epochAt(1)
+    await stage.done(orders.send('newer'))
+    await untilPoint(stage)
+    await writeOnOldDisk(stage, restore)
+    const lastEpochOn1 = logOn(stage, 1, 'orders')!.epochs.epochAt(1)
 
-    await regions.failOver()
-    expect(regions.logOn(2, 'orders')!.epochs.epochAt(1)).toBe(lastEpochOn1)
-    const { admin } = regions.clientOf(2)
-    await regions.done(admin.standbys.add({ nodeId: 1 }))
+    await failOver(stage)
+    expect(logOn(stage, 2, 'orders')!.epochs.epochAt(1)).toBe(lastEpochOn1)
+    const { admin } = clientOf(stage, 2)
+    await stage.done(admin.standbys.add({ nodeId: 1 }))
     await stage.start(1)
-    await regions.untilPoint(1)
-    await regions.done(admin.cluster.moveTo({ nodeIds: [1] }))
-    expect(await regions.values('orders')).toEqual(['a', 'newer'])
-    expect((await problemsOf(regions, 'log-tails-saved'))[0]!.message).toMatch(/0\.0-1\.\d+\.recovery\.tail/)
+    await untilPoint(stage, 1)
+    await stage.done(admin.cluster.moveTo({ nodeIds: [1] }))
+    expect(await valuesOf(stage, 'orders')).toEqual(['a', 'newer'])
+    expect((await problemsOf(stage, 'log-tails-saved'))[0]!.message).toMatch(/0\.0-1\.\d+\.recovery\.tail/)
   })
 
   it('the operator chooses the old disk -> the standby saves its records, follows, and gets a new point', async () => {
-    const regions = await rollBack()
-    const { admin } = regions.stage.newClient()
-    const plans = await regions.done(
+    const stage = await rollBack()
+    const { admin } = stage.newClient()
+    const plans = await stage.done(
       admin.planUncleanElections({ topic: 'orders', partitions: [0], replica: 1 }),
     )
-    await regions.done(admin.electUncleanLeaders(plans))
-    await regions.untilPoint()
-    expect(await problemsOf(regions, 'log-tails-saved')).toHaveLength(1)
-    await regions.failOver()
-    expect(await regions.values('orders')).toEqual(['a'])
+    await stage.done(admin.electUncleanLeaders(plans))
+    await untilPoint(stage)
+    expect(await problemsOf(stage, 'log-tails-saved')).toHaveLength(1)
+    await failOver(stage)
+    expect(await valuesOf(stage, 'orders')).toEqual(['a'])
   })
 })
 
 describe('a point whose log must be copied again', () => {
-  async function overtake(configs: Record<string, string> = {}): Promise<Regions> {
-    const regions = await Regions.start({ ordinary: 1, settings: EAGER_CLEANUP })
-    const { client, stage } = regions
-    const orders = await regions.topic('orders', { configs })
+  async function overtake(configs: Record<string, string> = {}): Promise<Stage> {
+    const stage = await startRegions({ ordinary: 1, settings: EAGER_CLEANUP })
+    const { client } = stage
+    const orders = await createJsonTopic(stage, 'orders', { configs })
     const remove = (before: number | 'end') =>
-      regions.done(client.admin.deleteRecords({ topic: 'orders', partition: 0, before }))
-    await regions.done(orders.sendAll(['deleted', 'a'].map((value) => ({ key: value, value }))))
+      stage.done(client.admin.deleteRecords({ topic: 'orders', partition: 0, before }))
+    await stage.done(orders.sendAll(['deleted', 'a'].map((value) => ({ key: value, value }))))
     await remove(1)
-    for (let i = 0; i < 9; i++) await regions.done(orders.send(large(`${i}`), { key: 'hot' }))
+    for (let i = 0; i < 9; i++) await stage.done(orders.send(large(`${i}`), { key: 'hot' }))
     const aborted = client.transaction(async (tx) => {
       await tx.send({ topic: 'orders', key: 'aborted', value: '0' })
       throw new Error('abort')
     })
-    await expect(regions.done(aborted)).rejects.toThrow('abort')
+    await expect(stage.done(aborted)).rejects.toThrow('abort')
     await stage.pass(5_000)
-    await regions.freezePoint()
-    regions.setBlocked(true)
+    await freezePoint(stage)
+    setStandbyBlocked(stage, true)
     await stage.pass(15_000)
-    await regions.done(client.topic('orders', { key: text(), value: json() }).send('later', { key: 'b' }))
+    await stage.done(client.topic('orders', { key: text(), value: json() }).send('later', { key: 'b' }))
     await remove('end')
-    regions.setBlocked(false)
+    setStandbyBlocked(stage, false)
     await stage.until(() => stage.events.includes('standby-point-log-copied'))
-    await stage.until(() => regions.logOn(2, 'orders')!.localLogStartOffset > 12)
-    return regions
+    await stage.until(() => logOn(stage, 2, 'orders')!.localLogStartOffset > 12)
+    return stage
   }
 
-  const lastValues = async (regions: Regions) =>
-    Object.fromEntries((await regions.records('orders')).map(({ key, value }) => [key, String(value).trim()]))
+  const lastValues = async (stage: Stage) =>
+    Object.fromEntries(
+      (await recordsOf(stage, 'orders')).map(({ key, value }) => [key, String(value).trim()]),
+    )
 
   it.each([
     ['a plain topic', {}],
@@ -302,33 +318,33 @@ describe('a point whose log must be copied again', () => {
   ])(
     'SBY-07: a deletion in %s overtakes the standby -> a recovery has the records of the point',
     async (_, configs) => {
-      const regions = await overtake(configs)
-      regions.stage.kill(1)
-      regions.stage.node(2).losePower()
-      regions.stage.node(2).start()
-      await regions.stage.pass(5_000)
-      regions.stage.kill(2)
-      const preview = await recoverNode(regions.stage, 2, { apply: false })
-      expect((await regions.failOver()).topics).toEqual(preview.topics)
-      expect(await lastValues(regions)).toEqual({ a: 'a', hot: '8' })
-      expect(regions.isOnDisk(2, '', COPIES)).toBe(false)
+      const stage = await overtake(configs)
+      stage.kill(1)
+      stage.node(2).losePower()
+      stage.node(2).start()
+      await stage.pass(5_000)
+      stage.kill(2)
+      const preview = await recoverNode(stage, 2, { apply: false })
+      expect((await failOver(stage)).topics).toEqual(preview.topics)
+      expect(await lastValues(stage)).toEqual({ a: 'a', hot: '8' })
+      expect(isOnDisk(stage, 2, '', COPIES)).toBe(false)
     },
   )
 
   it('the next point is stored -> the copy goes', async () => {
-    const regions = await overtake()
-    expect(regions.isOnDisk(2, '"a"', COPIES)).toBe(true)
-    await regions.untilPoint()
-    expect(regions.isOnDisk(2, '', COPIES)).toBe(false)
-    await regions.failOver()
-    expect(await regions.values('orders')).toEqual([])
+    const stage = await overtake()
+    expect(isOnDisk(stage, 2, '"a"', COPIES)).toBe(true)
+    await untilPoint(stage)
+    expect(isOnDisk(stage, 2, '', COPIES)).toBe(false)
+    await failOver(stage)
+    expect(await valuesOf(stage, 'orders')).toEqual([])
   })
 
   it('the copy is corrupt -> the recovery is refused', async () => {
-    const regions = await overtake()
-    regions.stage.kill(1, 2)
-    const { fileSystem } = regions.stage.node(2).disk
+    const stage = await overtake()
+    stage.kill(1, 2)
+    const { fileSystem } = stage.node(2).disk
     expect(fileSystem.flip(`${COPIES}/${fileSystem.peekNames(COPIES)[0]}`, 70, 1)).toBe(true)
-    await expect(recoverNode(regions.stage, 2)).rejects.toThrow('The log of orders/0 has lost records')
+    await expect(recoverNode(stage, 2)).rejects.toThrow('The log of orders/0 has lost records')
   })
 })

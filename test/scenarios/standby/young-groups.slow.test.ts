@@ -1,7 +1,15 @@
 // Groups and queues that start at the end of a log after the standby's point, so that a recovery undoes their start.
+
 import { describe, expect, it } from 'vitest'
 import { type Client, json, text } from '../../../src/client/browser.ts'
-import { Regions } from './regions.ts'
+import {
+  createJsonTopic,
+  failOver,
+  freezePoint,
+  setStandbyBlocked,
+  startRegions,
+  untilPoint,
+} from './regions.ts'
 
 const FORMAT = { key: text(), value: json() }
 const NEW = ['new 0', 'new 1', 'new 2', 'new 3']
@@ -37,19 +45,18 @@ const groupConsumer: Start = (client, onValue, onAssigned) => {
 
 /** A topic with old records, and consumers whose links can be cut, so that the recovered node takes writes before they return. */
 async function setUp(partitions = 1) {
-  const regions = await Regions.start({ ordinary: 1 })
-  const { stage } = regions
-  const topic = await regions.topic('t', { partitions })
+  const stage = await startRegions({ ordinary: 1 })
+  const topic = await createJsonTopic(stage, 't', { partitions })
   const send = async (values: readonly string[], partition = 0): Promise<void> => {
-    for (const value of values) await regions.done(topic.send(value, { partition }), 120_000)
+    for (const value of values) await stage.done(topic.send(value, { partition }), 120_000)
   }
   await send(['old 0', 'old 1'])
-  await regions.untilPoint()
+  await untilPoint(stage)
   const seen: unknown[] = []
   const join = async (start: Start) => {
     const { client, name } = stage.cluster.client({ bootstrapNodes: [1, 2] })
     const running = start(client, (value) => void seen.push(value))
-    await regions.done(running.ready())
+    await stage.done(running.ready())
     const setCut = (blocked: boolean): void => {
       for (const id of [1, 2]) {
         stage.network.setLink(name, stage.node(id).name, { blocked })
@@ -59,24 +66,24 @@ async function setUp(partitions = 1) {
     return { running, setCut }
   }
   const untilSeen = (value: string) => stage.until(() => seen.includes(value), 180_000)
-  return { regions, send, seen, join, untilSeen }
+  return { stage, send, seen, join, untilSeen }
 }
 
 describe('a worker whose added partition is undone by a recovery', () => {
   it('the partition is added again -> it gets the jobs, and reports no problem meanwhile', async () => {
-    const { regions, send, join, untilSeen } = await setUp()
+    const { stage, send, join, untilSeen } = await setUp()
     const { running } = await join(work)
-    const addPartition = () => regions.done(regions.client.admin.createPartitions('t', 2))
-    await regions.untilPoint()
-    regions.setBlocked(true)
+    const addPartition = () => stage.done(stage.client.admin.createPartitions('t', 2))
+    await untilPoint(stage)
+    setStandbyBlocked(stage, true)
     await addPartition()
     await send(['lost'], 1)
     await untilSeen('lost')
-    await regions.failOver()
-    regions.setBlocked(false)
+    await failOver(stage)
+    setStandbyBlocked(stage, false)
     await send(['new 0'])
     await untilSeen('new 0')
-    await regions.stage.pass(120_000)
+    await stage.pass(120_000)
     expect(running.health()).toMatchObject({ progressing: true })
 
     await addPartition()
@@ -95,14 +102,14 @@ describe('a running consumer whose start is undone by a recovery', () => {
   ])(
     '%s, which had started among the lost records -> it gets all new records, and no old ones',
     async (_, start) => {
-      const { regions, send, seen, join, untilSeen } = await setUp()
-      await regions.freezePoint()
+      const { stage, send, seen, join, untilSeen } = await setUp()
+      await freezePoint(stage)
       await send(['lost 0', 'lost 1'])
       const { setCut } = await join(start)
       await send(['lost 2'])
       await untilSeen('lost 2')
       setCut(true)
-      await regions.failOver()
+      await failOver(stage)
       await send(NEW)
       setCut(false)
       await untilSeen('new 3')
@@ -114,15 +121,15 @@ describe('a running consumer whose start is undone by a recovery', () => {
     ['consume with dead letters', withDeadLetters],
     ['work', work],
   ])('%s, and the standby never learned of its topics -> it creates them again', async (_, start) => {
-    const { regions, send, seen, join, untilSeen } = await setUp()
-    regions.setBlocked(true)
-    await regions.stage.pass(30_000)
+    const { stage, send, seen, join, untilSeen } = await setUp()
+    setStandbyBlocked(stage, true)
+    await stage.pass(30_000)
     const { setCut } = await join(start)
     setCut(true)
-    await regions.failOver()
+    await failOver(stage)
     await send(NEW)
     setCut(false)
-    await regions.stage.pass(60_000)
+    await stage.pass(60_000)
     await send(['last'])
     await untilSeen('last')
     // A member may read on for a moment before it learns that it has lost its partitions.
@@ -130,13 +137,13 @@ describe('a running consumer whose start is undone by a recovery', () => {
   })
 
   it('it had no partition before -> it gets all new records', async () => {
-    const { regions, send, seen, join, untilSeen } = await setUp()
-    await regions.freezePoint()
+    const { stage, send, seen, join, untilSeen } = await setUp()
+    await freezePoint(stage)
     const owner = await join(consume)
     const spare = await join(consume)
     owner.setCut(true)
     spare.setCut(true)
-    await regions.failOver()
+    await failOver(stage)
     await send(NEW)
     spare.setCut(false)
     await untilSeen('new 3')
@@ -147,12 +154,12 @@ describe('a running consumer whose start is undone by a recovery', () => {
     ['consume', consume],
     ['work', work],
   ])('%s, and a partition is added after the recovery -> it is read from its beginning', async (_, start) => {
-    const { regions, send, seen, join, untilSeen } = await setUp()
-    await regions.freezePoint()
+    const { stage, send, seen, join, untilSeen } = await setUp()
+    await freezePoint(stage)
     const { setCut } = await join(start)
     setCut(true)
-    await regions.failOver()
-    await regions.done(regions.client.admin.createPartitions('t', 2), 120_000)
+    await failOver(stage)
+    await stage.done(stage.client.admin.createPartitions('t', 2), 120_000)
     await send(NEW, 1)
     setCut(false)
     await untilSeen('new 3')
@@ -167,31 +174,31 @@ describe('a group that an operator deletes while its member is cut off', () => {
     ['groupConsumer', 'has started again after the recovery'],
     ['work', 'has started again after the recovery'],
   ])('%s, and it %s -> it starts at the end', async (method, age) => {
-    const { regions, send, seen, join, untilSeen } = await setUp()
+    const { stage, send, seen, join, untilSeen } = await setUp()
     const isOlder = age === 'is older than the point'
-    if (!isOlder) await regions.freezePoint()
+    if (!isOlder) await freezePoint(stage)
     // A member may read on for a moment before it learns that it has lost its partitions.
     const onAssigned = (): void => void seen.splice(0)
     const { setCut } = await join(
       method === 'work' ? work : (client, onValue) => groupConsumer(client, onValue, onAssigned),
     )
-    if (isOlder) await regions.untilPoint()
+    if (isOlder) await untilPoint(stage)
     setCut(isOlder)
-    await regions.failOver()
+    await failOver(stage)
     if (!isOlder) {
-      await regions.stage.pass(30_000)
+      await stage.pass(30_000)
       await send(['first'])
       await untilSeen('first')
-      await regions.stage.pass(30_000)
+      await stage.pass(30_000)
       setCut(true)
     }
-    await regions.stage.pass(120_000)
-    const { groups, queues } = regions.client.admin
-    await regions.done(method === 'work' ? queues.delete('g') : groups.delete('g'))
+    await stage.pass(120_000)
+    const { groups, queues } = stage.client.admin
+    await stage.done(method === 'work' ? queues.delete('g') : groups.delete('g'))
     await send(['skipped'])
     seen.splice(0)
     setCut(false)
-    await regions.stage.pass(120_000)
+    await stage.pass(120_000)
     await send(['last'])
     await untilSeen('last')
     expect(seen).toEqual(['last'])

@@ -7,24 +7,34 @@ import {
   storeKeys,
   storeOf,
 } from '../backup/backups.ts'
-import { DamagedTopic, OLD } from './damaged-topic.ts'
+import {
+  checkAndRepair,
+  corruptObject,
+  keysOf,
+  moveToStore,
+  OLD,
+  problemsOf,
+  removeObjects,
+  startTiered,
+  storedValues,
+} from './damaged-topic.ts'
 
 describe('backups and damage', () => {
   it('a tiered object is corrupt, and nobody knows -> a full backup is intact', async () => {
-    const site = await DamagedTopic.start()
-    const { stage } = site
-    site.corrupt(site.keys('log')[2]!)
+    const topic = await startTiered()
+    const { stage } = topic
+    corruptObject(stage, keysOf(topic, 'log')[2]!)
     await stage.done(stage.admin.backups.create({ full: true }))
     expect(await backedUpValues(stage, 't')).toEqual(OLD)
   })
 
   it('tiered objects were replaced -> the next incremental backup has the new ones', async () => {
-    const site = await DamagedTopic.start()
-    const { stage } = site
+    const topic = await startTiered()
+    const { stage } = topic
     await stage.done(stage.admin.backups.create())
-    site.remove(site.keys('index'))
+    removeObjects(stage, keysOf(topic, 'index'))
     await stage.done(stage.admin.backups.create({ full: true }))
-    expect(await site.storedValues()).toEqual(OLD)
+    expect(await storedValues(topic)).toEqual(OLD)
   })
 
   it('an older backup is found damaged -> the next one does not build on the objects that they share', async () => {
@@ -54,14 +64,14 @@ describe('backups and damage', () => {
   })
 
   it("the latest backup's list of partitions is lost -> unhealthy until the next backup", async () => {
-    const site = await DamagedTopic.start()
-    const { stage } = site
+    const topic = await startTiered()
+    const { stage } = topic
     await stage.done(stage.admin.backups.create())
-    site.remove(storeKeys(stage, '/contents-'))
-    await site.checkAndRepair()
-    expect(await site.problems()).toEqual(['backup-damaged'])
+    removeObjects(stage, storeKeys(stage, '/contents-'))
+    await checkAndRepair(topic)
+    expect(await problemsOf(stage)).toEqual(['backup-damaged'])
     await stage.done(stage.admin.backups.create())
-    expect(await site.problems()).toEqual([])
+    expect(await problemsOf(stage)).toEqual([])
   })
 
   it.each([
@@ -70,17 +80,17 @@ describe('backups and damage', () => {
   ] as const)(
     'history is lost, which is %s -> a partial backup of everything else, which says so',
     async (state, kind) => {
-      const site = await DamagedTopic.start()
-      const { stage } = site
+      const topic = await startTiered()
+      const { stage } = topic
       await (await placedTopic(stage, 'other')).send(OLD)
-      await site.moveToStore()
-      await stage.done(site.admin.alterConfigs({ topic: 't', set: { 'remote.log.copy.disable': 'true' } }))
-      await site.topic.send(['new'])
-      site.remove([...site.keys('log'), ...site.keys(kind)])
+      await moveToStore(topic)
+      await stage.done(stage.admin.alterConfigs({ topic: 't', set: { 'remote.log.copy.disable': 'true' } }))
+      await topic.send(['new'])
+      removeObjects(stage, [...keysOf(topic, 'log'), ...keysOf(topic, kind)])
       stage.node(1).kill()
       stage.node(1).start()
       await stage.untilAllReady()
-      if (state === 'known') await site.checkAndRepair()
+      if (state === 'known') await checkAndRepair(topic)
       const lack = /lacks (the )?offsets 0 to 44/
       await expect(stage.done(stage.admin.backups.create())).rejects.toThrow(lack)
       expect([await backedUpValues(stage, 't'), await backedUpValues(stage, 'other')]).toEqual([['new'], OLD])
@@ -90,15 +100,15 @@ describe('backups and damage', () => {
       expect((await stage.done(stage.admin.backups.verify())).problems).toMatchObject([
         { topic: 't', problem: partial.problem },
       ])
-      expect((await site.problems()).sort()).toEqual(['backup-partial', 'history-lost'])
-      const { restores } = site.admin
+      expect((await problemsOf(stage)).sort()).toEqual(['backup-partial', 'history-lost'])
+      const { restores } = stage.admin
       const { backupId } = (await stage.done(stage.admin.backups.list()))[0]!
       await expect(stage.done(restores.start({ topic: 't', as: 'copy' }))).rejects.toThrow(lack)
       const restoreId = await stage.done(restores.start({ topic: 't', as: 'copy', backupId }))
       expect((await stage.done(restores.wait(restoreId))).warnings).toContainEqual(partial.problem)
-      await stage.done(site.admin.deleteRecords({ topic: 't', partition: 0, before: 45 }))
+      await stage.done(stage.admin.deleteRecords({ topic: 't', partition: 0, before: 45 }))
       await stage.done(stage.admin.backups.create())
-      expect(await site.problems()).toEqual([])
+      expect(await problemsOf(stage)).toEqual([])
     },
   )
 
@@ -119,18 +129,18 @@ describe('backups and damage', () => {
 
   it('a scheduled backup fails, or cannot start -> unhealthy until one succeeds', async () => {
     const settings = { 'backup.interval.ms': 60_000, 'backup.stall.timeout.ms': 2_000 }
-    const site = await DamagedTopic.start({ settings })
-    const { stage } = site
+    const topic = await startTiered({ settings })
+    const { stage } = topic
     storeOf(stage).intercept = ({ key }) => (key.includes('/contents-') ? { outcome: 'denied' } : undefined)
     await stage.until(() => countEvents(stage, 'backup-failed') > 0, 120_000)
     await stage.pass(100)
-    expect(await site.problems()).toContain('backup-failed')
+    expect(await problemsOf(stage)).toContain('backup-failed')
     storeOf(stage).faults.outage = 'down'
     await stage.pass(150_000)
-    expect(await site.problems()).toContain('backup-overdue')
+    expect(await problemsOf(stage)).toContain('backup-overdue')
     storeOf(stage).heal()
     await stage.done(stage.admin.backups.create())
     await stage.pass(1_000)
-    expect((await site.problems()).filter((code) => code.startsWith('backup-'))).toEqual([])
+    expect((await problemsOf(stage)).filter((code) => code.startsWith('backup-'))).toEqual([])
   })
 })

@@ -16,108 +16,96 @@ import {
 /** Four objects. */
 export const OLD = lines('old', 45)
 
-export class DamagedTopic {
-  readonly stage: Stage
-  readonly topic: VirtualTopic
+/** Topic `t` has the values in the store, and on the disks of its replicas. */
+export async function startTiered({
+  replicas = [1],
+  settings = {},
+  values = OLD,
+} = {}): Promise<VirtualTopic> {
+  const stage = await startWithStore({
+    nodes: Math.max(...replicas),
+    settings: { 'remote.log.upload.interval.ms': 2_000, ...settings },
+  })
+  const topic = await placedTopic(stage, 't', replicas, { 'remote.storage.enable': 'true' })
+  await topic.send(values)
+  await untilUploaded(topic)
+  return topic
+}
 
-  private constructor(stage: Stage, topic: VirtualTopic) {
-    this.stage = stage
-    this.topic = topic
-  }
+export function damageOf(topic: VirtualTopic) {
+  return topic.image.remoteLog?.damage
+}
 
-  /** Topic `t` has the values in the store, and on the disks of its replicas. */
-  static async start({ replicas = [1], settings = {}, values = OLD } = {}): Promise<DamagedTopic> {
-    const nodes = Math.max(...replicas)
-    const stage = await startWithStore({
-      nodes,
-      settings: { 'remote.log.upload.interval.ms': 2_000, ...settings },
-    })
-    const self = new DamagedTopic(
-      stage,
-      await placedTopic(stage, 't', replicas, { 'remote.storage.enable': 'true' }),
-    )
-    await self.topic.send(values)
-    await self.untilUploaded()
-    return self
-  }
+export function logOn(topic: VirtualTopic, nodeId: number) {
+  return topic.replicaOn(topic.stage.node(nodeId))!.log
+}
 
-  get damage() {
-    return this.topic.image.remoteLog?.damage
-  }
+/** The keys of the topic's objects of one kind, by offset. */
+export function keysOf(topic: VirtualTopic, kind: 'log' | 'index' | 'manifest'): string[] {
+  return storeKeys(topic.stage, topic.id).filter((key) => key.endsWith(kind))
+}
 
-  get admin() {
-    return this.stage.admin
-  }
+/** The base offsets of its data objects. */
+export function bordersOf(topic: VirtualTopic): number[] {
+  return keysOf(topic, 'log').map((key) => Number(key.split('/').at(-1)!.slice(0, 20)))
+}
 
-  logOn(nodeId: number) {
-    return this.topic.replicaOn(this.stage.node(nodeId))!.log
+/** Returns a function that puts the objects back. */
+export function removeObjects(stage: Stage, keys: readonly string[]): () => void {
+  const bucket = storeOf(stage)
+  const saved = keys.map((key) => [key, bucket.peek(key)!] as const)
+  for (const key of keys) bucket.remove(key)
+  return () => {
+    for (const [key, bytes] of saved) bucket.set(key, bytes)
   }
+}
 
-  /** The keys of the topic's objects of one kind, by offset. */
-  keys(kind: 'log' | 'index' | 'manifest'): string[] {
-    return storeKeys(this.stage, this.topic.id).filter((key) => key.endsWith(kind))
-  }
+export function corruptObject(stage: Stage, key: string): void {
+  const bytes = storeOf(stage).peek(key)!.slice()
+  bytes[bytes.length - 10]! ^= 1
+  storeOf(stage).set(key, bytes)
+}
 
-  /** The base offsets of its data objects. */
-  get borders(): number[] {
-    return this.keys('log').map((key) => Number(key.split('/').at(-1)!.slice(0, 20)))
-  }
+export async function untilUploaded(topic: VirtualTopic): Promise<void> {
+  const { stage } = topic
+  await stage.until(
+    () => topic.image.remoteLog?.range.endOffset === logOn(topic, topic.image.leader!).logEndOffset,
+  )
+}
 
-  /** Returns a function that puts the objects back. */
-  remove(keys: readonly string[]): () => void {
-    const bucket = storeOf(this.stage)
-    const saved = keys.map((key) => [key, bucket.peek(key)!] as const)
-    for (const key of keys) bucket.remove(key)
-    return () => {
-      for (const [key, bytes] of saved) bucket.set(key, bytes)
-    }
-  }
+export async function setLocalRetention(topic: VirtualTopic, bytes: '0' | '-2'): Promise<void> {
+  await topic.stage.done(
+    topic.stage.admin.alterConfigs({ topic: topic.name, set: { 'local.retention.bytes': bytes } }),
+  )
+}
 
-  corrupt(key: string): void {
-    const bytes = storeOf(this.stage).peek(key)!.slice()
-    bytes[bytes.length - 10]! ^= 1
-    storeOf(this.stage).set(key, bytes)
-  }
+/** Afterwards these replicas have nothing on disk, and keep what comes later. */
+export async function moveToStore(topic: VirtualTopic, nodeIds = [1]): Promise<void> {
+  await setLocalRetention(topic, '0')
+  await topic.stage.until(() =>
+    nodeIds.every((id) => logOn(topic, id).localLogStartOffset === logOn(topic, id).logEndOffset),
+  )
+  await setLocalRetention(topic, '-2')
+}
 
-  async untilUploaded(): Promise<void> {
-    const { topic, stage } = this
-    await stage.until(
-      () => topic.image.remoteLog?.range.endOffset === this.logOn(topic.image.leader!).logEndOffset,
-    )
-  }
+/** Resolves to the number of damaged objects, once the leader has done what it can. */
+export async function checkAndRepair(topic: VirtualTopic): Promise<number> {
+  const { damagedCount } = await topic.stage.done(topic.stage.admin.backups.checkStore())
+  await topic.stage.until(() => !damageOf(topic)?.damaged.length)
+  return damagedCount
+}
 
-  async setLocalRetention(bytes: '0' | '-2'): Promise<void> {
-    await this.stage.done(this.admin.alterConfigs({ topic: 't', set: { 'local.retention.bytes': bytes } }))
-  }
+/** What the store has of the topic, read without any broker's cache or disk. */
+export async function storedValues(topic: VirtualTopic): Promise<(string | null)[]> {
+  const { stage } = topic
+  const { backupId, uploadedBytes } = await stage.done(stage.admin.backups.create())
+  if (uploadedBytes !== 0) throw new Error('the backup did not share the tiered objects')
+  return await backedUpValues(stage, topic.name, backupId)
+}
 
-  /** Afterwards these replicas have nothing on disk, and keep what comes later. */
-  async moveToStore(nodeIds = [1]): Promise<void> {
-    await this.setLocalRetention('0')
-    await this.stage.until(() =>
-      nodeIds.every((id) => this.logOn(id).localLogStartOffset === this.logOn(id).logEndOffset),
-    )
-    await this.setLocalRetention('-2')
-  }
-
-  /** Resolves to the number of damaged objects, once the leader has done what it can. */
-  async checkAndRepair(): Promise<number> {
-    const { damagedCount } = await this.stage.done(this.stage.admin.backups.checkStore())
-    await this.stage.until(() => !this.damage?.damaged.length)
-    return damagedCount
-  }
-
-  /** What the store has of the topic, read without any broker's cache or disk. */
-  async storedValues(): Promise<(string | null)[]> {
-    const { stage } = this
-    const { backupId, uploadedBytes } = await stage.done(stage.admin.backups.create())
-    if (uploadedBytes !== 0) throw new Error('the backup did not share the tiered objects')
-    return await backedUpValues(stage, 't', backupId)
-  }
-
-  async problems(): Promise<string[]> {
-    const { problems } = await this.stage.done(this.admin.cluster.health({ strict: true }))
-    return problems.map(({ code }) => code)
-  }
+export async function problemsOf(stage: Stage): Promise<string[]> {
+  const { problems } = await stage.done(stage.admin.cluster.health({ strict: true }))
+  return problems.map(({ code }) => code)
 }
 
 export async function startWithCorruptLog() {
@@ -143,16 +131,16 @@ export async function startWithCorruptLog() {
 }
 
 export async function checkReassignedLastCopy(replicas: number[]): Promise<void> {
-  const site = await DamagedTopic.start({ replicas: [1, 3] })
-  const { stage } = site
+  const topic = await startTiered({ replicas: [1, 3] })
+  const { stage } = topic
   stage.node(3).kill()
-  await site.moveToStore()
+  await moveToStore(topic)
   stage.node(3).start()
-  await stage.until(() => stage.node(3).isReady && site.topic.image.isr.length === 2)
-  site.corrupt(site.keys('log')[1]!)
+  await stage.until(() => stage.node(3).isReady && topic.image.isr.length === 2)
+  corruptObject(stage, keysOf(topic, 'log')[1]!)
   await placeTopic(stage, 't', replicas)
-  await stage.until(() => site.damage === undefined)
-  expect(await site.storedValues()).toEqual(OLD)
+  await stage.until(() => damageOf(topic) === undefined)
+  expect(await storedValues(topic)).toEqual(OLD)
 }
 
 export async function checkRepairBefore(
@@ -166,30 +154,31 @@ export async function checkRepairBefore(
   expect(stage.logged.splice(0)).toEqual([expect.stringContaining('log-damaged')])
 }
 
-export async function elect({ stage, admin, topic }: DamagedTopic): Promise<void> {
+export async function elect(topic: VirtualTopic): Promise<void> {
+  const { stage } = topic
   stage.node(2).start()
   await stage.until(() => stage.node(2).isReady && topic.image.leader === null)
-  await stage.done(admin.electLeaders({ topic: 't', election: { kind: 'unclean', replica: 2 } }))
+  await stage.done(stage.admin.electLeaders({ topic: 't', election: { kind: 'unclean', replica: 2 } }))
 }
 
-export async function untilLeading(site: DamagedTopic): Promise<void> {
-  await site.stage.until(() => site.topic.leaders.length > 0 && site.damage === undefined)
+export async function untilLeading(topic: VirtualTopic): Promise<void> {
+  await topic.stage.until(() => topic.leaders.length > 0 && damageOf(topic) === undefined)
 }
 
 /** Broker 2 has missed the last record, and the leader is gone. */
-export async function startBehind(): Promise<DamagedTopic> {
-  const site = await DamagedTopic.start({ replicas: [3, 2] })
-  site.stage.node(2).kill()
-  await site.topic.send(['later'])
-  await site.untilUploaded()
-  site.stage.node(3).kill()
-  return site
+export async function startBehind(): Promise<VirtualTopic> {
+  const topic = await startTiered({ replicas: [3, 2] })
+  topic.stage.node(2).kill()
+  await topic.send(['later'])
+  await untilUploaded(topic)
+  topic.stage.node(3).kill()
+  return topic
 }
 
-export async function checkUploadAfter(lose: (site: DamagedTopic) => unknown): Promise<void> {
-  const site = await startBehind()
-  lose(site)
-  await elect(site)
-  await untilLeading(site)
-  expect(await site.storedValues()).toEqual([...OLD, 'later'])
+export async function checkUploadAfter(lose: (topic: VirtualTopic) => unknown): Promise<void> {
+  const topic = await startBehind()
+  lose(topic)
+  await elect(topic)
+  await untilLeading(topic)
+  expect(await storedValues(topic)).toEqual([...OLD, 'later'])
 }

@@ -1,32 +1,41 @@
 // Whatever deletes a copy of records must first have read another one.
+
 import { describe, expect, it } from 'vitest'
 import {
+  checkAndRepair,
   checkReassignedLastCopy,
   checkRepairBefore,
-  DamagedTopic,
+  corruptObject,
+  damageOf,
+  keysOf,
+  moveToStore,
   OLD,
+  removeObjects,
+  startTiered,
   startWithCorruptLog,
+  storedValues,
+  untilUploaded,
 } from './damaged-topic.ts'
 
 describe('an object of the right size is corrupt, and nobody knows', () => {
   it('local retention -> it is repaired before the records leave the disk', async () => {
-    const site = await DamagedTopic.start()
-    site.corrupt(site.keys('log')[1]!)
-    await site.moveToStore()
-    expect(await site.storedValues()).toEqual(OLD)
+    const topic = await startTiered()
+    corruptObject(topic.stage, keysOf(topic, 'log')[1]!)
+    await moveToStore(topic)
+    expect(await storedValues(topic)).toEqual(OLD)
   })
 
   it('a follower that fell behind has the last copy -> it is repaired before that log is emptied', async () => {
-    const site = await DamagedTopic.start({ replicas: [1, 2] })
-    const { stage } = site
+    const topic = await startTiered({ replicas: [1, 2] })
+    const { stage } = topic
     stage.node(2).kill()
-    await site.topic.send(['later'])
-    await site.untilUploaded()
-    await site.moveToStore()
-    site.corrupt(site.keys('log')[1]!)
+    await topic.send(['later'])
+    await untilUploaded(topic)
+    await moveToStore(topic)
+    corruptObject(stage, keysOf(topic, 'log')[1]!)
     stage.node(2).start()
-    await stage.until(() => site.topic.image.isr.length === 2 && site.damage === undefined)
-    expect(await site.storedValues()).toEqual([...OLD, 'later'])
+    await stage.until(() => topic.image.isr.length === 2 && damageOf(topic) === undefined)
+    expect(await storedValues(topic)).toEqual([...OLD, 'later'])
   })
 
   it.each([[[1]]])(
@@ -37,12 +46,13 @@ describe('an object of the right size is corrupt, and nobody knows', () => {
 
 describe('history is lost, and a replica that is down may have it', () => {
   it('it is replaced -> it stays assigned until the advised deletion', async () => {
-    const site = await DamagedTopic.start({ replicas: [1, 3] })
-    const { stage, admin, topic } = site
+    const topic = await startTiered({ replicas: [1, 3] })
+    const { stage } = topic
+    const { admin } = stage
     stage.node(3).kill()
-    await site.moveToStore()
-    site.remove(site.keys('log').slice(0, 1))
-    await site.checkAndRepair()
+    await moveToStore(topic)
+    removeObjects(stage, keysOf(topic, 'log').slice(0, 1))
+    await checkAndRepair(topic)
     await stage.done(admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [1, 2] }]))
     await stage.pass(3_000)
     const { problems } = await stage.done(admin.cluster.health({ strict: true }))

@@ -1,41 +1,57 @@
 // Broker 2 is elected while its log is behind damaged objects.
 
 import { describe, expect, it } from 'vitest'
+import type { VirtualTopic } from '../../../support/stage.ts'
 import { storeKeys, storeOf } from '../backup/backups.ts'
-import { checkUploadAfter, DamagedTopic, elect, OLD, startBehind, untilLeading } from './damaged-topic.ts'
+import {
+  checkAndRepair,
+  checkUploadAfter,
+  corruptObject,
+  damageOf,
+  elect,
+  keysOf,
+  logOn,
+  OLD,
+  removeObjects,
+  startBehind,
+  startTiered,
+  storedValues,
+  untilLeading,
+  untilUploaded,
+} from './damaged-topic.ts'
 
 describe('a leader that is behind the objects has the last copy', () => {
   it('it cannot repair everything -> it keeps its log until an operator gives up the records', async () => {
-    const site = await startBehind()
-    const { stage } = site
-    site.remove(storeKeys(stage, site.topic.id))
-    await elect(site)
-    await stage.until(() => site.damage?.lost.length === 1)
+    const topic = await startBehind()
+    const { stage } = topic
+    removeObjects(stage, storeKeys(stage, topic.id))
+    await elect(topic)
+    await stage.until(() => damageOf(topic)?.lost.length === 1)
     await stage.pass(3_000)
-    expect(site.logOn(2)).toMatchObject({ localLogStartOffset: 0, logEndOffset: OLD.length })
-    const { problems } = await stage.done(site.admin.cluster.health())
+    expect(logOn(topic, 2)).toMatchObject({ localLogStartOffset: 0, logEndOffset: OLD.length })
+    const { problems } = await stage.done(stage.admin.cluster.health())
     expect(problems.find(({ code }) => code === 'leader-cannot-load')?.advice).toContain(
       'delete-records t --partition 0 --before 46`',
     )
-    expect(await stage.done(site.admin.deleteRecords({ topic: 't', partition: 0, before: 46 }))).toEqual({
+    expect(await stage.done(stage.admin.deleteRecords({ topic: 't', partition: 0, before: 46 }))).toEqual({
       logStartOffset: 46,
     })
-    await untilLeading(site)
-    await site.topic.send(['new'])
-    await site.untilUploaded()
-    expect(await site.storedValues()).toEqual(['new'])
+    await untilLeading(topic)
+    await topic.send(['new'])
+    await untilUploaded(topic)
+    expect(await storedValues(topic)).toEqual(['new'])
   })
 
-  it.each<[string, (site: DamagedTopic) => unknown]>([
+  it.each<[string, (topic: VirtualTopic) => unknown]>([
     [
       'a data object and the manifests are missing',
-      (site) => site.remove([site.keys('log')[1]!, ...site.keys('manifest')]),
+      (topic) => removeObjects(topic.stage, [keysOf(topic, 'log')[1]!, ...keysOf(topic, 'manifest')]),
     ],
     [
       'an object is corrupt, and the store forbids overwrites',
-      (site) => {
-        const bucket = storeOf(site.stage)
-        site.corrupt(site.keys('log')[1]!)
+      (topic) => {
+        const bucket = storeOf(topic.stage)
+        corruptObject(topic.stage, keysOf(topic, 'log')[1]!)
         bucket.intercept = ({ operation, key }) =>
           operation === 'put' && key.includes('/logs/') && bucket.peek(key) !== null
             ? { outcome: 'denied' }
@@ -49,19 +65,19 @@ describe('an empty leader', () => {
   it.each(['manifest', 'index'] as const)(
     'each %s is missing -> rebuilt from the data objects, and it leads',
     async (kind) => {
-      const site = await startBehind()
-      site.stage.node(2).wipeDisk()
-      site.remove(site.keys(kind))
-      await elect(site)
-      await untilLeading(site)
-      await site.checkAndRepair()
-      expect(await site.storedValues()).toEqual([...OLD, 'later'])
+      const topic = await startBehind()
+      topic.stage.node(2).wipeDisk()
+      removeObjects(topic.stage, keysOf(topic, kind))
+      await elect(topic)
+      await untilLeading(topic)
+      await checkAndRepair(topic)
+      expect(await storedValues(topic)).toEqual([...OLD, 'later'])
     },
   )
 
   it('the root is missing, and the objects end inside an aborted transaction -> its records stay aborted', async () => {
-    const site = await DamagedTopic.start({ replicas: [3, 2], values: ['first'] })
-    const { stage, topic } = site
+    const topic = await startTiered({ replicas: [3, 2], values: ['first'] })
+    const { stage } = topic
     const work = stage.client.transaction(async (transaction) => {
       for (const value of OLD.slice(0, 20)) await transaction.send({ topic: 't', value })
       throw new Error('abort')
@@ -70,12 +86,12 @@ describe('an empty leader', () => {
     await stage.until(() => topic.image.remoteLog!.range.endOffset > 1)
     for (const id of [2, 3]) stage.node(id).kill()
     stage.node(2).wipeDisk()
-    site.remove(site.keys('manifest'))
-    await elect(site)
-    await untilLeading(site)
+    removeObjects(stage, keysOf(topic, 'manifest'))
+    await elect(topic)
+    await untilLeading(topic)
     const { range } = topic.image.remoteLog!
     const { readers, damage } = stage.node(2).server!.broker!.remote
-    const read = readers.reader.read(damage.readContextOf(site.logOn(2)).objects, range, {
+    const read = readers.reader.read(damage.readContextOf(logOn(topic, 2)).objects, range, {
       offset: 1,
       maxBytes: 1,
       atLeastOneBatch: true,

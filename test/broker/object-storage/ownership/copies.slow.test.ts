@@ -18,13 +18,13 @@ describe('a copy of a cluster', () => {
     const { localStartOffset } = copy
     await copy.send('x', 'y')
     expect([await copy.read(), copy.localStartOffset]).toEqual(['abcxy', localStartOffset])
-    await expect(copy.done(copy.admin.backups.create())).rejects.toThrow(
+    await expect(copy.stage.done(copy.admin.backups.create())).rejects.toThrow(
       /seems to be a copy.*store take-over/,
     )
-    const { problems } = await copy.done(copy.admin.cluster.health())
+    const { problems } = await copy.stage.done(copy.admin.cluster.health())
     expect(problems.map(({ code }) => code)).toContain(NOT_OWNED)
     expect(problems.map(({ code }) => code)).not.toContain('object-store-unavailable')
-    await copy.done(copy.admin.deleteTopic('events'))
+    await copy.stage.done(copy.admin.deleteTopic('events'))
     await copy.pass(WAIT_MS + 5_000)
     expect(copy.bucket.keys()).toEqual(keys)
     expect(copy.bucket.requests).toMatchObject({ put, delete: deletions })
@@ -35,26 +35,26 @@ describe('a copy of a cluster', () => {
 
   it('copied files of a cluster with a backup -> an erasure succeeds, and writes nothing to the store', async () => {
     const original = await Twin.original()
-    await original.done(original.admin.createTopic({ name: 'people', keyIndex: true }))
-    await original.done(original.admin.backups.create())
+    await original.stage.done(original.admin.createTopic({ name: 'people', keyIndex: true }))
+    await original.stage.done(original.admin.backups.create())
     original.kill()
     const keys = original.bucket.keys()
     const copy = await original.copy(FILE_COPY).start()
-    const erasure = await copy.done(copy.client.topic('people', { value: text() }).erase('ada'))
+    const erasure = await copy.stage.done(copy.client.topic('people', { value: text() }).erase('ada'))
     expect([erasure.duplicate, copy.bucket.keys()]).toEqual([false, keys])
   })
 
   it('a disk snapshot of an idle original that keeps running -> it is outbid before it deletes anything', async () => {
     const original = await Twin.original()
-    const { backupId } = await original.done(original.admin.backups.create())
+    const { backupId } = await original.stage.done(original.admin.backups.create())
     await original.pass(CHECK_MS)
     const copy = await original.copy(DISK_SNAPSHOT).start()
     expect(copy.isOwner).toBe(true)
-    await copy.done(copy.admin.backups.delete(backupId))
-    await copy.done(copy.admin.deleteTopic('events'))
+    await copy.stage.done(copy.admin.backups.delete(backupId))
+    await copy.stage.done(copy.admin.deleteTopic('events'))
     await copy.pass(WAIT_MS + 5_000)
     expect([original.isOwner, copy.problems, await original.read()]).toEqual([true, [NOT_OWNED], 'abc'])
-    expect(await original.done(original.admin.backups.list({ from: 'memory://store' }))).toHaveLength(1)
+    expect(await original.stage.done(original.admin.backups.list({ from: 'memory://store' }))).toHaveLength(1)
   })
 
   it('the store is down for the whole wait of a disk snapshot -> the wait begins again, and the original wins', async () => {
@@ -103,7 +103,7 @@ describe('a copy of a cluster', () => {
     const cluster = await Twin.original()
     const snapshot = cluster.snapshot()
     await cluster.send('d', 'e')
-    const { backupId } = await cluster.done(cluster.admin.backups.create())
+    const { backupId } = await cluster.stage.done(cluster.admin.backups.create())
     await cluster.send('f')
     await cluster.pass(CHECK_MS)
     const keys = dataKeys(cluster)
@@ -112,19 +112,19 @@ describe('a copy of a cluster', () => {
     await cluster.start()
     expect(cluster.problems).toEqual([NOT_OWNED])
 
-    expect(await cluster.done(cluster.admin.store.planTakeover())).toMatchObject({
+    expect(await cluster.stage.done(cluster.admin.store.planTakeover())).toMatchObject({
       refusal: expect.stringContaining('rolled back'),
       unknown: [{ topic: 'events', partition: 0, startOffset: 5, objectCount: 1 }],
       unknownBackups: [backupId],
       // The later uploads have replaced the manifest that the snapshot names.
       missing: [{ topic: 'events', partition: 0, startOffset: 0, endOffset: 3 }],
     })
-    await cluster.done(cluster.admin.store.takeOver())
-    await cluster.done(cluster.admin.deleteTopic('events'))
+    await cluster.stage.done(cluster.admin.store.takeOver())
+    await cluster.stage.done(cluster.admin.deleteTopic('events'))
     await cluster.pass(WAIT_MS + 5_000)
     expect([dataKeys(cluster), cluster.problems]).toEqual([keys, ['unknown-objects-kept']])
 
-    await cluster.done(cluster.admin.store.takeOver({ deleteUnknown: true }))
+    await cluster.stage.done(cluster.admin.store.takeOver({ deleteUnknown: true }))
     await cluster.pass(WAIT_MS + 5_000)
     expect([dataKeys(cluster), cluster.problems]).toEqual([keys.slice(0, -1), []])
   })
@@ -144,11 +144,11 @@ describe('a copy of a cluster', () => {
       if (isDeleted) for (const key of dataKeys(cluster)) cluster.bucket.remove(key)
       await cluster.start()
       const missingCount = async () =>
-        (await cluster.done(cluster.admin.store.planTakeover())).missingPartitionCount
+        (await cluster.stage.done(cluster.admin.store.planTakeover())).missingPartitionCount
       expect(await missingCount()).toBe(1)
 
-      await cluster.done(cluster.admin.store.takeOver())
-      await cluster.done(cluster.admin.backups.checkStore())
+      await cluster.stage.done(cluster.admin.store.takeOver())
+      await cluster.stage.done(cluster.admin.backups.checkStore())
       await cluster.pass(WAIT_MS + 10_000)
       expect(await missingCount()).toBe(isDeleted ? 1 : 0)
       expect(cluster.problems.includes('history-lost')).toBe(isDeleted)
@@ -164,10 +164,10 @@ describe('a copy of a cluster', () => {
     // Both have had one election, so these records share their offsets and epochs.
     await original.send('d', 'e')
     original.kill()
-    await copy.done(copy.client.topic('events', { value: text() }).send('x'))
-    await copy.done(copy.client.topic('events', { value: text() }).send('y'))
-    await copy.done(copy.admin.store.takeOver())
-    await copy.done(copy.admin.backups.checkStore())
+    await copy.stage.done(copy.client.topic('events', { value: text() }).send('x'))
+    await copy.stage.done(copy.client.topic('events', { value: text() }).send('y'))
+    await copy.stage.done(copy.admin.store.takeOver())
+    await copy.stage.done(copy.admin.backups.checkStore())
     await copy.pass(WAIT_MS + 10_000)
     expect(copy.localStartOffset).toBe(5)
     for (const key of copy.bucket.keys()) if (key.endsWith('.manifest')) copy.bucket.remove(key)
@@ -185,20 +185,20 @@ describe('a copy of a cluster', () => {
       await original.start()
       await original.send('d', 'e')
       original.kill()
-      await copy.done(copy.admin.store.takeOver())
-      await copy.done(copy.admin.backups.checkStore())
+      await copy.stage.done(copy.admin.store.takeOver())
+      await copy.stage.done(copy.admin.backups.checkStore())
       await copy.pass(3_000 + ms)
       const before = dataKeys(copy)
       await copy.send('x')
       const [hosted] = copy.brokers[0]!.registry.hostedPartitions
-      await copy.done(hosted!.remote!.deleteLocalBefore(4))
+      await copy.stage.done(hosted!.remote!.deleteLocalBefore(4))
       expect(copy.localStartOffset).toBe(4)
       copy.kill()
       for (const key of copy.bucket.keys())
         if (key.endsWith('.manifest') || (key.endsWith('.log') && !before.includes(key)))
           copy.bucket.remove(key)
       await copy.start()
-      await copy.done(copy.admin.backups.checkStore())
+      await copy.stage.done(copy.admin.backups.checkStore())
       await copy.pass(2_000)
       expect(copy.problems).toContain('history-lost')
     },
@@ -207,9 +207,9 @@ describe('a copy of a cluster', () => {
   it('a copy takes over -> the former owner deletes nothing from then on, and stays fenced after a restart', async () => {
     const original = await Twin.original()
     const copy = await original.copy(FILE_COPY).start()
-    await copy.done(copy.admin.store.takeOver())
+    await copy.stage.done(copy.admin.store.takeOver())
     await original.pass(5_500)
-    await original.done(original.admin.deleteTopic('events'))
+    await original.stage.done(original.admin.deleteTopic('events'))
     await copy.send('x')
     await original.pass(WAIT_MS + 5_000)
     original.kill()
@@ -248,7 +248,7 @@ describe('the true owner', () => {
     cluster.kill()
     const copy = await cluster.copy({ path: '/other', createdAt: '3' }).start()
     expect(copy.problems).toEqual([NOT_OWNED])
-    await copy.done(copy.admin.store.takeOver())
+    await copy.stage.done(copy.admin.store.takeOver())
     await copy.pass(1_000)
     expect(copy.isOwner).toBe(true)
   })
@@ -274,7 +274,7 @@ describe('the true owner', () => {
       if (fate === 'returns') {
         first!.start()
         await stage.untilAllReady()
-      } else await cluster.done(cluster.admin.store.takeOver())
+      } else await cluster.stage.done(cluster.admin.store.takeOver())
       await cluster.pass(1_000)
       expect([cluster.isOwner, cluster.problems, await cluster.read()]).toEqual([true, [], 'abc'])
     },
@@ -314,10 +314,10 @@ describe('the true owner', () => {
     }
     expect(bucket.keys().filter((key) => key.includes('/probes/broker-'))).toHaveLength(2)
     expect(bucket.keys().filter((key) => key.includes('/owner/'))).toHaveLength(5)
-    await cluster.done(cluster.admin.backups.create())
+    await cluster.stage.done(cluster.admin.backups.create())
     await cluster.send('d')
-    await cluster.done(cluster.admin.backups.create())
-    const { status, notices } = await cluster.done(cluster.admin.cluster.health({ strict: true }))
+    await cluster.stage.done(cluster.admin.backups.create())
+    const { status, notices } = await cluster.stage.done(cluster.admin.cluster.health({ strict: true }))
     expect([status, notices.map(({ code }) => code)]).toEqual(['healthy', ['object-store-refuses-deletes']])
   })
 })

@@ -41,28 +41,32 @@ export const DISK_SNAPSHOT: Place = { path: '/mounted', createdAt: '1' }
 
 export class Twin {
   readonly stage: Stage
-  readonly #buckets: MemoryBuckets
   readonly #family: Twin[]
   readonly #places = new Map<SimulatedNode, Place>()
   #client: Client | null = null
 
   private constructor(nodes: number, buckets: MemoryBuckets, family: Twin[]) {
-    this.#buckets = buckets
     this.#family = family
-    this.stage = new Stage({ seed: family.push(this), nodes, buckets, settings: SETTINGS })
+    this.stage = new Stage({
+      seed: family.push(this),
+      nodes,
+      buckets,
+      settings: SETTINGS,
+      doneLimitMs: 120_000,
+    })
   }
 
   /** With the tiered topic `events`, whose three records are only in the store. */
   static async original(nodes = 1): Promise<Twin> {
     const twin = new Twin(nodes, new MemoryBuckets(), [])
     await twin.start()
-    await twin.done(twin.admin.createTopic({ name: 'events', configs: TIERED }))
+    await twin.stage.done(twin.admin.createTopic({ name: 'events', configs: TIERED }))
     await twin.send('a', 'b', 'c')
     return twin
   }
 
   get bucket() {
-    return this.#buckets.get('store')
+    return this.stage.cluster.buckets.get('store')
   }
 
   get admin() {
@@ -110,7 +114,7 @@ export class Twin {
 
   /** Another cluster with these files. It is not started. */
   copy(place: Place, snapshot = this.snapshot()): Twin {
-    const twin = new Twin(snapshot.length, this.#buckets, this.#family)
+    const twin = new Twin(snapshot.length, this.stage.cluster.buckets, this.#family)
     twin.replaceFiles(place, snapshot)
     return twin
   }
@@ -153,14 +157,10 @@ export class Twin {
       for (const { stage } of this.#family) await stage.pass(turnMs)
   }
 
-  done<T>(work: Promise<T>): Promise<T> {
-    return this.stage.done(work, 120_000)
-  }
-
   /** Each in an object of its own, if the cluster may upload. */
   async send(...values: string[]): Promise<void> {
     for (const value of values) {
-      await this.done(this.client.topic('events', { value: text() }).send(value))
+      await this.stage.done(this.client.topic('events', { value: text() }).send(value))
       await this.stage.pass(2_500)
     }
   }
@@ -172,7 +172,7 @@ export class Twin {
         values += value
       return values
     }
-    return this.done(readAll())
+    return this.stage.done(readAll())
   }
 
   #placeOf(node: SimulatedNode): Place {
