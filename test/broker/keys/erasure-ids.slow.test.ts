@@ -22,8 +22,8 @@ async function start() {
   return { cluster, topic, handler, fillTail }
 }
 
-type Stage = Awaited<ReturnType<typeof start>>
-type Write = (stage: Stage) => Promise<{ readonly duplicate?: boolean }>
+type Setup = Awaited<ReturnType<typeof start>>
+type Write = (setup: Setup) => Promise<{ readonly duplicate?: boolean }>
 
 const historyOf = async (topic: Topic<string | null>) =>
   (await toArray(topic.records({ follow: false, keys: ['ada'] }))).map(({ value }) => value)
@@ -55,18 +55,18 @@ const WRITES: readonly [string, Write, string | null][] = [
 ]
 
 describe.each(['memory', 'files'])('an erasure and a write with one id, with the index in %s', (place) => {
-  const settle = (stage: Stage) => (place === 'files' ? stage.fillTail() : null)
+  const settle = (setup: Setup) => (place === 'files' ? setup.fillTail() : null)
 
   it.each(WRITES)(
     '%s, then the erasure -> it erases once, and the id of the write is refused',
     async (_, write) => {
-      const stage = await start()
-      const { topic } = stage
-      await write(stage)
-      await settle(stage)
+      const setup = await start()
+      const { topic } = setup
+      await write(setup)
+      await settle(setup)
       const { offset, duplicate } = await topic.erase('ada', { id })
       expect([duplicate, await historyOf(topic)]).toEqual([false, [null]])
-      await settle(stage)
+      await settle(setup)
       expect(await topic.erase('ada', { id })).toMatchObject({ offset, duplicate: true })
       await expect(topic.append('ada', ['again'], { id })).rejects.toMatchObject({
         code: 'DUPLICATE_RESOURCE',
@@ -76,14 +76,14 @@ describe.each(['memory', 'files'])('an erasure and a write with one id, with the
   )
 
   it.each(WRITES)('the erasure, then %s -> it is stored once', async (_, write, value) => {
-    const stage = await start()
-    const { topic } = stage
+    const setup = await start()
+    const { topic } = setup
     await topic.erase('ada', { id })
-    await settle(stage)
-    expect((await write(stage)).duplicate).toBe(false)
-    await settle(stage)
+    await settle(setup)
+    expect((await write(setup)).duplicate).toBe(false)
+    await settle(setup)
     expect(await topic.erase('ada', { id })).toMatchObject({ offset: 0, duplicate: true })
-    expect((await write(stage)).duplicate).toBe(true)
+    expect((await write(setup)).duplicate).toBe(true)
     expect(await historyOf(topic)).toEqual([null, value])
   })
 })

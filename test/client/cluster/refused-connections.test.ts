@@ -40,39 +40,39 @@ async function setUp(bootstrap: string, route: (url: string) => string | VltavaE
   }
 }
 
-type Stage = Awaited<ReturnType<typeof setUp>>
-type Case = readonly [string, (stage: Stage) => Promise<unknown>]
+type Setup = Awaited<ReturnType<typeof setUp>>
+type Case = readonly [string, (setup: Setup) => Promise<unknown>]
 
-const orders = ({ client }: Stage) => client.topic('orders', codecs)
+const orders = ({ client }: Setup) => client.topic('orders', codecs)
 const first = (records: AsyncIterable<unknown>) => records[Symbol.asyncIterator]().next()
 
 const CALLS_TO_LEADER: readonly Case[] = [
-  ['send', (stage) => orders(stage).send('a')],
-  ['append', (stage) => orders(stage).append(null, ['a'], { ifEndOffset: 0 })],
-  ['records', (stage) => first(orders(stage).records())],
+  ['send', (setup) => orders(setup).send('a')],
+  ['append', (setup) => orders(setup).append(null, ['a'], { ifEndOffset: 0 })],
+  ['records', (setup) => first(orders(setup).records())],
   ['read', ({ client }) => client.read({ topic: 'orders', partition: 0 })],
-  ['table', (stage) => orders(stage).table()],
+  ['table', (setup) => orders(setup).table()],
   ['the records of a reader', ({ reader }) => first(reader.topic('orders', codecs).records())],
 ]
 
 const OTHER_CALLS: readonly Case[] = [
   ['listTopics', ({ client }) => client.admin.listTopics()],
-  ['create', (stage) => orders(stage).create()],
-  ['get', (stage) => orders(stage).get('k')],
-  ['a delayed send', (stage) => orders(stage).send('a', { delay: '1m' })],
+  ['create', (setup) => orders(setup).create()],
+  ['get', (setup) => orders(setup).get('k')],
+  ['a delayed send', (setup) => orders(setup).send('a', { delay: '1m' })],
   ['transaction', ({ client }) => client.transaction((tx) => tx.send({ topic: 'orders', value: 'a' }))],
-  ['consume', (stage) => orders(stage).consume('g', () => {}).done],
-  ['consume with dead letters', (stage) => orders(stage).consume('g', () => {}, { deadLetter: true }).done],
-  ['consume with exactlyOnce', (stage) => orders(stage).consume('g', () => {}, { exactlyOnce: true }).done],
+  ['consume', (setup) => orders(setup).consume('g', () => {}).done],
+  ['consume with dead letters', (setup) => orders(setup).consume('g', () => {}, { deadLetter: true }).done],
+  ['consume with exactlyOnce', (setup) => orders(setup).consume('g', () => {}, { exactlyOnce: true }).done],
   ['a consumer of a pattern', ({ client }) => first(client.consumer({ group: 'g', topics: [/^o/] }))],
-  ['work', (stage) => orders(stage).work('q', () => {}).done],
-  ['job.status', (stage) => orders(stage).job({ queue: 'q', id: 'a' }).status()],
-  ['waitForGroup', (stage) => orders(stage).waitForGroup('g')],
+  ['work', (setup) => orders(setup).work('q', () => {}).done],
+  ['job.status', (setup) => orders(setup).job({ queue: 'q', id: 'a' }).status()],
+  ['waitForGroup', (setup) => orders(setup).waitForGroup('g')],
 ]
 
-async function outcomeOf(stage: Stage, call: Case[1]) {
-  const outcome = watch(call(stage))
-  await stage.clock.run(500)
+async function outcomeOf(setup: Setup, call: Case[1]) {
+  const outcome = watch(call(setup))
+  await setup.clock.run(500)
   return outcome
 }
 
@@ -82,22 +82,22 @@ describe('a broker that is too old', () => {
   it.each([...CALLS_TO_LEADER, ...OTHER_CALLS])(
     'the other address is down, %s -> refused at once',
     async (_, call) => {
-      const stage = await setUp('old:1,down:1', (url) => (url.includes('old') ? TOO_OLD : UNREACHABLE))
-      expect((await outcomeOf(stage, call)).error).toMatchObject(refusal)
+      const setup = await setUp('old:1,down:1', (url) => (url.includes('old') ? TOO_OLD : UNREACHABLE))
+      expect((await outcomeOf(setup, call)).error).toMatchObject(refusal)
     },
   )
 
   it.each(CALLS_TO_LEADER)('it is the leader, %s -> refused at once', async (_, call) => {
-    const stage = await setUp('broker-1:9092', (url) => (url.includes('broker-2') ? TOO_OLD : url))
-    expect((await outcomeOf(stage, call)).error).toMatchObject(refusal)
+    const setup = await setUp('broker-1:9092', (url) => (url.includes('broker-2') ? TOO_OLD : url))
+    expect((await outcomeOf(setup, call)).error).toMatchObject(refusal)
   })
 
   it('another bootstrap broker is fine -> the client works', async () => {
-    const stage = await setUp('old:1,old:2,old:3,broker-1:9092', (url) =>
+    const setup = await setUp('old:1,old:2,old:3,broker-1:9092', (url) =>
       url.includes('old') ? TOO_OLD : url,
     )
-    expect((await outcomeOf(stage, () => orders(stage).send('a'))).state).toBe('done')
-    expect(stage.dialed[0]).toContain('old')
+    expect((await outcomeOf(setup, () => orders(setup).send('a'))).state).toBe('done')
+    expect(setup.dialed[0]).toContain('old')
   })
 })
 
@@ -119,27 +119,27 @@ describe('a wss:// bootstrap', () => {
   it.each(CALLS_TO_LEADER)(
     'the leader has no TLS, %s -> fails at once, and sends no plaintext',
     async (_, call) => {
-      const stage = await setUp('wss://proxy', proxyTo(1))
-      expect((await outcomeOf(stage, call)).error).toMatchObject({
+      const setup = await setUp('wss://proxy', proxyTo(1))
+      expect((await outcomeOf(setup, call)).error).toMatchObject({
         code: 'TLS_FAILED',
         message: expect.stringMatching(/ws:\/\/broker-2:9092.*tls: false/),
       })
-      expect(stage.dialed.filter((url) => !url.startsWith('wss:'))).toEqual([])
+      expect(setup.dialed.filter((url) => !url.startsWith('wss:'))).toEqual([])
     },
   )
 
   it('the ws:// ports serve TLS too -> the client uses it', async () => {
-    const stage = await setUp('wss://broker-1:9092', (url) => url)
-    expect((await outcomeOf(stage, () => orders(stage).send('a'))).state).toBe('done')
-    expect(stage.dialed).toEqual(['wss://broker-1:9092', 'wss://broker-2:9092'])
+    const setup = await setUp('wss://broker-1:9092', (url) => url)
+    expect((await outcomeOf(setup, () => orders(setup).send('a'))).state).toBe('done')
+    expect(setup.dialed).toEqual(['wss://broker-1:9092', 'wss://broker-2:9092'])
   })
 
   it('the proxy leads to the leader, and the connection breaks -> the client returns through the proxy', async () => {
-    const stage = await setUp('wss://proxy', proxyTo(2))
-    await outcomeOf(stage, () => orders(stage).send('a'))
-    stage.cluster.broker(2).breakConnections()
-    const sent = watch(orders(stage).send('b'))
-    await stage.clock.run(10_000)
+    const setup = await setUp('wss://proxy', proxyTo(2))
+    await outcomeOf(setup, () => orders(setup).send('a'))
+    setup.cluster.broker(2).breakConnections()
+    const sent = watch(orders(setup).send('b'))
+    await setup.clock.run(10_000)
     expect(sent.state).toBe('done')
   })
 })

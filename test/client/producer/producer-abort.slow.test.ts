@@ -9,7 +9,7 @@ const REASON = new Error('the user left')
 const record = (value: string, bytes = 0) => ({ topic: 'orders', value: value.padEnd(bytes) })
 const listenersOf = (signal: AbortSignal): number => getEventListeners(signal, 'abort').length
 
-interface Stage extends Harness {
+interface HeldProducer extends Harness {
   readonly producer: Producer
   /** Lets the broker answer the produce requests that it has held back, and all later ones. */
   readonly answer: () => void
@@ -17,7 +17,7 @@ interface Stage extends Harness {
 }
 
 /** A producer with a buffer of 64 KiB and no metadata yet. */
-async function makeStage(): Promise<Stage> {
+async function holdProducer(): Promise<HeldProducer> {
   const harness = await makeHarness()
   const { cluster, client } = harness
   const topic = cluster.addTopic('orders', [1])
@@ -34,38 +34,38 @@ async function makeStage(): Promise<Stage> {
 
 describe('producer.send with a signal', () => {
   it('already aborted -> definite, and nothing is sent', async () => {
-    const stage = await makeStage()
+    const setup = await holdProducer()
     await expect(
-      stage.producer.send(record('a'), { signal: AbortSignal.abort(REASON) }),
+      setup.producer.send(record('a'), { signal: AbortSignal.abort(REASON) }),
     ).rejects.toMatchObject({
       code: 'ABORTED',
       definite: true,
       cause: REASON,
     })
-    await stage.clock.run(1_000)
-    expect(stage.cluster.calls).toEqual([])
-    await expectCleanClose(stage)
+    await setup.clock.run(1_000)
+    expect(setup.cluster.calls).toEqual([])
+    await expectCleanClose(setup)
   })
 
   it('aborted while it waits for metadata -> withdrawn; its neighbors are stored in order', async () => {
-    const stage = await makeStage()
-    const { producer } = stage
+    const setup = await holdProducer()
+    const { producer } = setup
     const controller = new AbortController()
     watch(producer.send(record('a')))
     const aborted = watch(producer.send(record('b'), { signal: controller.signal }))
     watch(producer.send(record('c')))
     controller.abort()
     expect(producer.bufferedRecords).toBe(2)
-    stage.answer()
-    await stage.clock.rest()
+    setup.answer()
+    await setup.clock.rest()
     expect(aborted.error).toMatchObject({ code: 'ABORTED', definite: true })
-    expect(stage.stored()).toEqual(['a', 'c'])
-    await expectCleanClose(stage)
+    expect(setup.stored()).toEqual(['a', 'c'])
+    await expectCleanClose(setup)
   })
 
   it('the last record of an unknown topic is aborted -> flush resolves, and the topic is forgotten', async () => {
-    const stage = await makeStage()
-    const { producer, clock, cluster } = stage
+    const setup = await holdProducer()
+    const { producer, clock, cluster } = setup
     const controller = new AbortController()
     watch(producer.send({ topic: 'missing', value: 'a' }, { signal: controller.signal }))
     const flushed = watch(producer.flush())
@@ -78,12 +78,12 @@ describe('producer.send with a signal', () => {
     const before = requests()
     await clock.run(10_000)
     expect(requests()).toBe(before)
-    await expectCleanClose(stage)
+    await expectCleanClose(setup)
   })
 
   it("aborted by the callback of another topic's failed record -> both end", async () => {
-    const stage = await makeStage()
-    const { client, clock, cluster } = stage
+    const setup = await holdProducer()
+    const { client, clock, cluster } = setup
     for (const broker of cluster.brokers.values()) broker.kill()
     const producer = client.producer({ maxBlockMs: 500 })
     const controller = new AbortController()
@@ -92,12 +92,12 @@ describe('producer.send with a signal', () => {
     await clock.run(1_000)
     expect(second.error).toMatchObject({ code: 'ABORTED', definite: true })
     expect(producer.bufferedRecords).toBe(0)
-    await expectCleanClose(stage)
+    await expectCleanClose(setup)
   })
 
   it('aborted while it waits for buffer space -> withdrawn; a smaller record behind it goes on', async () => {
-    const stage = await makeStage()
-    const { producer, clock } = stage
+    const setup = await holdProducer()
+    const { producer, clock } = setup
     const controller = new AbortController()
     const { signal } = controller
     watch(producer.send(record('a', 50_000)))
@@ -106,43 +106,43 @@ describe('producer.send with a signal', () => {
     watch(producer.send(record('d')))
     controller.abort()
     expect(producer.bufferedRecords).toBe(2)
-    stage.answer()
+    setup.answer()
     await clock.run(100)
     expect(aborted.map(({ error }) => error.definite)).toEqual([true, true])
-    expect(stage.stored()).toEqual(['a', 'd'])
-    await expectCleanClose(stage)
+    expect(setup.stored()).toEqual(['a', 'd'])
+    await expectCleanClose(setup)
   })
 
   it('aborted in a batch -> rejects at once, says that it may be stored, and is', async () => {
-    const stage = await makeStage()
+    const setup = await holdProducer()
     const controller = new AbortController()
-    const sent = watch(stage.producer.send(record('a'), { signal: controller.signal }))
-    await stage.clock.rest()
+    const sent = watch(setup.producer.send(record('a'), { signal: controller.signal }))
+    await setup.clock.rest()
     controller.abort(REASON)
-    await stage.clock.rest()
+    await setup.clock.rest()
     expect(sent.error).toMatchObject({ code: 'ABORTED', definite: false, cause: REASON })
     expect(sent.error.message).toContain('may still be stored')
-    stage.answer()
-    await stage.clock.rest()
-    expect(stage.stored()).toEqual(['a'])
-    await expectCleanClose(stage)
+    setup.answer()
+    await setup.clock.rest()
+    expect(setup.stored()).toEqual(['a'])
+    await expectCleanClose(setup)
   })
 
   it('one signal for 10,000 sends -> one listener, and none once they have succeeded or failed', async () => {
-    const stage = await makeStage()
+    const setup = await holdProducer()
     const { signal } = new AbortController()
-    const sends = numbers(0, 10_000).map((value) => watch(stage.producer.send(record(value), { signal })))
-    const invalid = watch(stage.producer.send({ topic: 'no name', value: '' }, { signal }))
+    const sends = numbers(0, 10_000).map((value) => watch(setup.producer.send(record(value), { signal })))
+    const invalid = watch(setup.producer.send({ topic: 'no name', value: '' }, { signal }))
     expect(listenersOf(signal)).toBe(1)
-    stage.answer()
-    await stage.clock.run(1_000)
+    setup.answer()
+    await setup.clock.run(1_000)
     expect([sends.at(-1)!.value.offset, invalid.error.code]).toEqual([9_999, 'INVALID_TOPIC'])
     expect(listenersOf(signal)).toBe(0)
-    await expectCleanClose(stage)
+    await expectCleanClose(setup)
   })
 
   it('the producer closes while it waits, or before -> CLOSED, and no listener', async () => {
-    const { producer, clock } = await makeStage()
+    const { producer, clock } = await holdProducer()
     const { signal } = new AbortController()
     const sends = ['a', 'b'].map((value) => watch(producer.send(record(value, 50_000), { signal })))
     watch(producer.close({ timeoutMs: 10 }))
@@ -155,8 +155,8 @@ describe('producer.send with a signal', () => {
   it.each([1, 2, 3, 4, 5])(
     'random aborts, seed %i -> exactly the definite ones are missing',
     async (seed) => {
-      const stage = await makeStage()
-      const { producer, clock } = stage
+      const setup = await holdProducer()
+      const { producer, clock } = setup
       const random = seededRandom(seed)
       const controllers = Array.from({ length: 30 }, () => new AbortController())
       const pick = (): AbortController => controllers[random.below(controllers.length)]!
@@ -165,22 +165,22 @@ describe('producer.send with a signal', () => {
         sends.push(watch(producer.send(record(value, random.below(8_000)), { signal: pick().signal })))
         if (random.below(5) === 0) pick().abort()
         if (random.below(20) === 0) await clock.run(1)
-        if (value === '100') stage.answer()
+        if (value === '100') setup.answer()
       }
       await clock.run(5_000)
       const expected = sends.flatMap(({ state, error }, i) =>
         state === 'done' || !error.definite ? [`${i}`] : [],
       )
-      expect(stage.stored()).toEqual(expected)
+      expect(setup.stored()).toEqual(expected)
       expect([producer.bufferedBytes, ...controllers.map(({ signal }) => listenersOf(signal))]).toEqual(
         Array(31).fill(0),
       )
-      await expectCleanClose(stage)
+      await expectCleanClose(setup)
     },
   )
 
   it('a second argument that is not options -> ignored; a wrong signal -> INVALID_ARGUMENT', async () => {
-    const { producer, clock, answer, stored, client } = await makeStage()
+    const { producer, clock, answer, stored, client } = await holdProducer()
     const session = client.session(null, { producer })
     answer()
     const sends = [
@@ -203,25 +203,25 @@ describe('producer.send with a signal', () => {
 
 describe('other calls of a producer', () => {
   it('flush: aborted -> stops waiting, and the records are still stored', async () => {
-    const stage = await makeStage()
+    const setup = await holdProducer()
     const controller = new AbortController()
-    const sent = watch(stage.producer.send(record('a')))
-    const flushed = watch(stage.producer.flush({ signal: controller.signal }))
-    await stage.clock.rest()
+    const sent = watch(setup.producer.send(record('a')))
+    const flushed = watch(setup.producer.flush({ signal: controller.signal }))
+    await setup.clock.rest()
     controller.abort(REASON)
-    await stage.clock.rest()
+    await setup.clock.rest()
     expect(flushed.error).toMatchObject({ code: 'ABORTED', definite: false, cause: REASON })
-    stage.answer()
+    setup.answer()
     const { signal } = new AbortController()
-    const again = watch(stage.producer.flush({ signal }))
-    await stage.clock.rest()
+    const again = watch(setup.producer.flush({ signal }))
+    await setup.clock.rest()
     expect([sent.state, again.state, listenersOf(signal)]).toEqual(['done', 'done', 0])
-    await expectCleanClose(stage)
+    await expectCleanClose(setup)
   })
 
   it('writable: aborted -> gives up its place in the queue for buffer space', async () => {
-    const stage = await makeStage()
-    const { producer, clock } = stage
+    const setup = await holdProducer()
+    const { producer, clock } = setup
     const controller = new AbortController()
     watch(producer.send(record('a', 60_000)))
     const writable = watch(producer.writable({ signal: controller.signal }))
@@ -232,11 +232,11 @@ describe('other calls of a producer', () => {
     await clock.rest()
     expect(writable.error).toMatchObject({ code: 'ABORTED', definite: true })
     expect(producer.bufferedRecords).toBe(2)
-    await expectCleanClose(stage)
+    await expectCleanClose(setup)
   })
 
   it('disposal -> flushes and closes', async () => {
-    const { producer, clock, answer, stored } = await makeStage()
+    const { producer, clock, answer, stored } = await holdProducer()
     watch(producer.send(record('a')))
     const disposed = watch(producer[Symbol.asyncDispose]())
     await clock.rest()

@@ -9,7 +9,7 @@ import { Queue } from '../queues/partitions.ts'
 import { TestShareGroup } from './test-share-group.ts'
 
 /** A leader and its coordinator. */
-class Stage {
+class PatchedQueue {
   readonly coordinator = new TestShareGroup()
   readonly queue = new Queue(1_000_000, { backoffMs: 60_000, backoffJitterPercent: 50 })
   readonly patcher = new SnapshotPatcher()
@@ -75,81 +75,81 @@ describe('the patches of a share partition', () => {
     'ten times the cancellations, %i in each write -> about ten times the bytes',
     (perWrite) => {
       const [few, many] = [300, 3_000].map((count) => {
-        const stage = new Stage()
-        stage.cancel(count, { perWrite })
-        stage.expectStored()
-        return stage.logBytes
+        const patched = new PatchedQueue()
+        patched.cancel(count, { perWrite })
+        patched.expectStored()
+        return patched.logBytes
       })
       expect(many! / few!).toBeLessThan(15)
     },
   )
 
   it('jobs in backoff, whose remaining waits all shrink -> a small patch', () => {
-    const stage = new Stage()
-    stage.queue.take('w', 1_000)
-    stage.queue.ack('w', 'release', 0, 999)
-    stage.cancel(20)
-    stage.queue.pass(500)
-    stage.queue.core.cancel(500, 500, ['backoff'])
-    expect(stage.write().snapshot.length).toBeLessThan(60)
-    stage.expectStored()
+    const patched = new PatchedQueue()
+    patched.queue.take('w', 1_000)
+    patched.queue.ack('w', 'release', 0, 999)
+    patched.cancel(20)
+    patched.queue.pass(500)
+    patched.queue.core.cancel(500, 500, ['backoff'])
+    expect(patched.write().snapshot.length).toBeLessThan(60)
+    patched.expectStored()
   })
 
   it('no cancellation or no confirmation -> the whole snapshot', () => {
-    const stage = new Stage()
-    stage.queue.take('w', 400)
+    const patched = new PatchedQueue()
+    patched.queue.take('w', 400)
     for (let offset = 0; offset < 400; offset += 2) {
-      stage.queue.ack('w', 'accept', offset)
-      expect(stage.write().isPatch).toBeUndefined()
+      patched.queue.ack('w', 'accept', offset)
+      expect(patched.write().isPatch).toBeUndefined()
     }
-    stage.cancel(2, { from: 1_000 })
-    expect([stage.next().isPatch, stage.write().isPatch]).toEqual([true, undefined])
+    patched.cancel(2, { from: 1_000 })
+    expect([patched.next().isPatch, patched.write().isPatch]).toEqual([true, undefined])
   })
 
   it('a state has lost an error text -> compaction leaves no record with it', () => {
-    const stage = new Stage()
-    const { queue, coordinator } = stage
+    const patched = new PatchedQueue()
+    const { queue, coordinator } = patched
     const hasText = () =>
       coordinator.log.some(({ record }) => Buffer.from(encodeRecord(record).value!).includes('alice'))
     queue.take('w', 1)
     queue.ack('w', 'reject', 0, 0, { error: 'no account for alice' })
     queue.core.onDeadLettersWritten(0, 0)
-    stage.cancel(300)
-    stage.compact()
+    patched.cancel(300)
+    patched.compact()
     expect(hasText()).toBe(true)
     queue.core.onLogStart(1)
-    stage.write()
-    stage.compact()
+    patched.write()
+    patched.compact()
     expect(hasText()).toBe(false)
   })
 
   it('a patch for another snapshot -> refused, and the state stays', () => {
-    const stage = new Stage()
-    stage.cancel(300)
-    stage.queue.core.cancel(0, 0, ['available'])
-    const patch = stage.write()
-    expect(() => stage.write(patch)).toThrow(expect.objectContaining({ code: 'INVALID_RECORD_STATE' }))
-    stage.expectStored()
+    const patched = new PatchedQueue()
+    patched.cancel(300)
+    patched.queue.core.cancel(0, 0, ['available'])
+    const patch = patched.write()
+    expect(() => patched.write(patch)).toThrow(expect.objectContaining({ code: 'INVALID_RECORD_STATE' }))
+    patched.expectStored()
   })
 
   it('compactions, and failovers that lose trailing tombstones -> every confirmed write is stored', () => {
-    const stage = new Stage()
-    const { coordinator } = stage
+    const patched = new PatchedQueue()
+    const { coordinator } = patched
     const random = seededRandom(3)
-    stage.cancel(300)
+    patched.cancel(300)
     for (let i = 0; i < 150; i++) {
-      stage.cancel(1 + random.below(4), { from: 2_000 + 30 * i })
+      patched.cancel(1 + random.below(4), { from: 2_000 + 30 * i })
       if (random.below(2) === 0)
         while (coordinator.log.at(-1)!.record.value === null && random.below(8) > 0) coordinator.log.pop()
-      stage.compact()
+      patched.compact()
       coordinator.failOver()
-      stage.expectStored()
-      stage.cancel(random.below(6), { from: 20_000 + 30 * i })
-      stage.expectStored()
+      patched.expectStored()
+      patched.cancel(random.below(6), { from: 20_000 + 30 * i })
+      patched.expectStored()
     }
     coordinator.leave('w')
     coordinator.run((ctx) => coordinator.share.deleteTopics(['t'], ctx))
-    stage.compact()
+    patched.compact()
     expect(coordinator.log.filter(({ record }) => record.type.startsWith('share-pa'))).toEqual([])
   })
 })

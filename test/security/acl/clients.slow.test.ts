@@ -13,13 +13,13 @@ const group = 'shop.billing'
 const from = 'beginning'
 const READER = ['read topic', 'read group']
 
-interface Stage {
+interface Scene {
   readonly sim: Simulation
   readonly root: Client
   readonly user: (name: string, rights: readonly string[]) => Promise<Client>
 }
 
-async function play(scenario: (stage: Stage) => Promise<void>): Promise<void> {
+async function play(scenario: (scene: Scene) => Promise<void>): Promise<void> {
   const settings = {
     authorizer: 'on',
     'super.users': 'User:root',
