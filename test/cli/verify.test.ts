@@ -1,19 +1,13 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { Readable, Writable } from 'node:stream'
+import { Readable } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { deferred } from '../../src/base/async/promises.ts'
-import { runCommand } from '../../src/cli/main.ts'
 import type { Terminal } from '../../src/cli/terminal/terminal.ts'
 import { formatHistory } from '../core/history-checker/history-text.ts'
 import { Script } from '../core/history-checker/script.ts'
-
-interface Ran {
-  readonly code: number
-  readonly stdout: string
-  readonly stderr: string
-}
+import { captureStreams } from './capture.ts'
 
 let directory: string
 beforeEach(async () => {
@@ -23,33 +17,8 @@ afterEach(async () => {
   await rm(directory, { recursive: true })
 })
 
-class TextSink extends Writable {
-  text = ''
-  override _write(chunk: Buffer, _encoding: string, done: () => void): void {
-    this.text += chunk.toString()
-    done()
-  }
-}
-
-async function run(
-  args: readonly string[],
-  options: Partial<Pick<Terminal, 'stdin' | 'interrupted'>> = {},
-): Promise<Ran> {
-  const [stdout, stderr] = [new TextSink(), new TextSink()]
-  const code = await runCommand(['verify', ...args], {
-    stdin: Readable.from([]),
-    stdout,
-    stderr,
-    isErrorTty: false,
-    isInputTty: false,
-    env: {},
-    interrupted: new AbortController().signal,
-    requireGracefulStop: () => {},
-    isOutputClosed: () => false,
-    ...options,
-  })
-  return { code, stdout: stdout.text, stderr: stderr.text }
-}
+const run = (args: readonly string[], options?: Partial<Terminal>) =>
+  captureStreams(['verify', ...args], options)
 
 async function history(text: string): Promise<string> {
   const path = join(directory, 'history.jsonl')

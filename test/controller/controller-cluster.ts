@@ -378,3 +378,10 @@ export async function codeOf(promise: Promise<unknown>): Promise<string> {
     throw thrown
   }
 }
+
+/** Waits until all running controllers have applied this offset. */
+export function everywhere(cluster: ControllerCluster, metadataOffset: number): Promise<void> {
+  return cluster.until(`all apply ${metadataOffset}`, () =>
+    cluster.running.every(({ node }) => node.image.metadataOffset >= metadataOffset),
+  )
+}

@@ -10,7 +10,7 @@ import { findController } from '../../src/formats/protocol/peer/quorum.ts'
 import { createTopic, deleteTopic } from '../../src/formats/protocol/topics.ts'
 import { decodeWire } from '../../src/formats/protocol/wire/codec.ts'
 import type { TopicId } from '../../src/model/ids.ts'
-import { ControllerCluster, codeOf } from './controller-cluster.ts'
+import { ControllerCluster, codeOf, everywhere } from './controller-cluster.ts'
 import { liveBrokers, TestBroker } from './test-broker.ts'
 
 const VOTERS = [1, 2, 3]
@@ -29,12 +29,6 @@ async function cluster3(): Promise<ControllerCluster> {
   await cluster.startAll()
   await cluster.active()
   return cluster
-}
-
-function everywhere(cluster: ControllerCluster, metadataOffset: number): Promise<void> {
-  return cluster.until(`all apply ${metadataOffset}`, () =>
-    cluster.running.every(({ node }) => node.image.metadataOffset >= metadataOffset),
-  )
 }
 
 async function withOrders(cluster: ControllerCluster): Promise<{

@@ -9,7 +9,7 @@ import { createTopic, deleteTopic } from '../../src/formats/protocol/topics.ts'
 import { decodeWire } from '../../src/formats/protocol/wire/codec.ts'
 import { unpackValues } from '../../src/formats/record/batch-values.ts'
 import { createNodeCpu } from '../../src/io/platform/node/node-cpu.ts'
-import { ControllerCluster, codeOf } from './controller-cluster.ts'
+import { ControllerCluster, codeOf, everywhere } from './controller-cluster.ts'
 import { liveBrokers, type TestBroker } from './test-broker.ts'
 
 const cpu = createNodeCpu(null)
@@ -38,12 +38,6 @@ async function makeTopics(broker: TestBroker, names: readonly string[]): Promise
 
 const named = (prefix: string, count: number): string[] =>
   Array.from({ length: count }, (_, i) => `${prefix}-${i}`)
-
-function everywhere(cluster: ControllerCluster, metadataOffset: number): Promise<void> {
-  return cluster.until(`all apply ${metadataOffset}`, () =>
-    cluster.running.every(({ node }) => node.image.metadataOffset >= metadataOffset),
-  )
-}
 
 describe('snapshots of controllers', () => {
   it('RAFT-28, RAFT-38: a voter that was away while the log was dropped -> gets the snapshot, and all are the same', async () => {

@@ -2,10 +2,8 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { Readable, Writable } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { withFileErrors } from '../../../src/cli/log.ts'
-import { runCommand } from '../../../src/cli/main.ts'
 import { type Terminal, UsageError } from '../../../src/cli/terminal/terminal.ts'
 import { decideAlterUser } from '../../../src/core/metadata/decisions/decide-access.ts'
 import { metadataBatchSchema } from '../../../src/core/metadata/metadata-records.ts'
@@ -19,37 +17,10 @@ import { accessContext, userChange } from '../../core/metadata/security/fixtures
 import { openDirectory, P0 } from '../../io/storage/directory-fixtures.ts'
 import { cpu, segmentPath, TOPIC_ID } from '../../io/storage/fixtures.ts'
 import { aborts, commit, replicate } from '../../io/storage/transactions/transaction-fixtures.ts'
+import { captureStreams } from '../capture.ts'
 
-interface Ran {
-  readonly code: number
-  readonly stdout: string
-  readonly stderr: string
-}
-
-class TextSink extends Writable {
-  text = ''
-  override _write(chunk: Buffer, _encoding: string, done: () => void): void {
-    this.text += chunk.toString()
-    done()
-  }
-}
-
-async function run(args: readonly string[], options: Partial<Terminal> = {}): Promise<Ran> {
-  const [stdout, stderr] = [new TextSink(), new TextSink()]
-  const code = await runCommand(['log', ...args], {
-    stdin: Readable.from([]),
-    stdout,
-    stderr,
-    isErrorTty: false,
-    isInputTty: false,
-    env: {},
-    interrupted: new AbortController().signal,
-    requireGracefulStop: () => {},
-    isOutputClosed: () => false,
-    ...options,
-  })
-  return { code, stdout: stdout.text, stderr: stderr.text }
-}
+const run = (args: readonly string[], options?: Partial<Terminal>) =>
+  captureStreams(['log', ...args], options)
 
 let data: string
 let log: string

@@ -1,5 +1,6 @@
 // A broker that is correct because it is trivial (SIM-27): each key is a list, and an operation takes place at one moment
 // between its two events. Random clients use it at the same time, with all outcomes that a real one has.
+
 import type { Random } from '../../../src/base/random.ts'
 import type {
   HistoryOperation,
@@ -8,6 +9,7 @@ import type {
   TopicPartitionKey,
 } from '../../../src/core/history-checker/history.ts'
 import { HistoryRecorder, type Invocation } from '../../../src/core/history-checker/history-recorder.ts'
+import { asInvoked } from './script.ts'
 
 export const KEYS: readonly TopicPartitionKey[] = ['x/0', 'x/1', 'y/0']
 const POLL_RECORDS_MAX = 3
@@ -194,10 +196,4 @@ export class MemoryLog {
   #anyKey(): TopicPartitionKey {
     return KEYS[this.random.below(KEYS.length)]!
   }
-}
-
-function asInvoked(operation: HistoryOperation): HistoryOperation {
-  if (!('steps' in operation)) return operation
-  const { f, steps } = operation
-  return { f, steps: steps.map((step) => (step[0] === 'poll' ? ['poll'] : ['send', step[1], step[2]])) }
 }

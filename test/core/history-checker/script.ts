@@ -75,7 +75,7 @@ function sendStep([key, value, offset]: Sent): SendMicroOp {
 }
 
 /** The part that is known before: no offsets, no records. */
-function asInvoked(operation: HistoryOperation): HistoryOperation {
+export function asInvoked(operation: HistoryOperation): HistoryOperation {
   if (!('steps' in operation)) return operation
   const { f, steps } = operation
   return { f, steps: steps.map((step) => (step[0] === 'poll' ? ['poll'] : ['send', step[1], step[2]])) }

@@ -4,6 +4,7 @@
 // - CALM: no leader changes without need, and a disk that comes and goes is not sidelined again and again
 // - NAMED: health names the node
 // - RETURN: once the fault is over, the cluster becomes healthy without an operator
+
 import type { NodeId } from '../../../src/model/ids.ts'
 import { RandomStreams } from '../../../src/testing/process/random-choices.ts'
 import { activeControllerImage, unhealthyReason } from '../../../src/testing/simulation/simulated-cluster.ts'
@@ -11,6 +12,7 @@ import { SimulationEnvironment } from '../../../src/testing/simulation/simulatio
 import { ClusterInvariants } from '../invariants/cluster-invariants.ts'
 import { demand } from '../invariants/violation.ts'
 import type { OperationsResult } from '../operations/operations-run.ts'
+import { outcomeOf, strictHooks } from '../run/run-outcome.ts'
 import { describeError, type SimulationOptions } from '../run/simulation-run.ts'
 import { HEALTHY } from '../slow/slow-run.ts'
 import { GrayLoad } from './gray-load.ts'
@@ -58,20 +60,13 @@ class GrayRun {
         // Old records come from the disk.
         'log.tail.cache.bytes': 4_096,
       },
-      faultHooks: { onFault: () => {} },
-      onTraceLine: options.onLine,
-      onTurn: options.onTurn,
-      onStray: () => this.#fail(new Error('SIM-5: something real has woken simulated code')),
-      onLogEvent: (event) => this.#mark(`log ${event}`),
-      onLoggedError: (node, text) => this.#fail(new Error(`JEP-4: node ${node} logged an error: ${text}`)),
-      onFailure: ({ node, reason, error }) =>
-        this.#fail(new Error(`JEP-4: node ${node}: ${reason}`, { cause: error })),
+      ...strictHooks(options, this.#fail, (name) => this.#mark(name)),
     })
   }
 
   async run(): Promise<OperationsResult> {
     const { seed, eventsMax, invariants = true } = this.#options
-    const { kernel, trace, cluster } = this.#world
+    const { kernel, cluster } = this.#world
     this.#world.log(`seed ${seed} ${JSON.stringify(this.#plan)}`)
     kernel.schedule(0, () => {
       this.#goThroughFault().catch(this.#fail)
@@ -88,16 +83,8 @@ class GrayRun {
       })
       .catch(this.#fail)
     if (end === 'time') this.#fail(new Error(`RETURN: still waiting for ${this.#step}`))
-    const [events, virtualMs] = [kernel.executedEventCount, kernel.nowMs]
     const [what] = this.#problems.map((problem) => `${describeError(problem)} (${this.#plan.fault})`)
-    return {
-      ...{ seed, events, virtualMs, plan: HEALTHY, marks: this.#marks },
-      failure: what === undefined ? null : { what, atEvent: events, atMs: virtualMs },
-      digest: trace.digest(),
-      prefixes: trace.intermediateDigests,
-      acknowledged: 0,
-      recent: trace.recentLines,
-    }
+    return { seed, plan: HEALTHY, marks: this.#marks, acknowledged: 0, ...outcomeOf(this.#world, what) }
   }
 
   async #goThroughFault(): Promise<void> {

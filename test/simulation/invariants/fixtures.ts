@@ -358,3 +358,13 @@ export function violationOf(check: () => void): string | null {
     return thrown.invariant
   }
 }
+
+/** `clean`, or the name of the rule with which the error of the check begins. */
+export function verdictOf(check: () => unknown): string {
+  try {
+    check()
+    return 'clean'
+  } catch (error) {
+    return (error as Error).message.split(':')[0]!
+  }
+}

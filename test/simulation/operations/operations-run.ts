@@ -7,6 +7,7 @@
 import { RandomStreams, randomChance } from '../../../src/testing/process/random-choices.ts'
 import { SimulatedClock } from '../../../src/testing/simulation/simulated-clock.ts'
 import { SimulationEnvironment } from '../../../src/testing/simulation/simulation-environment.ts'
+import { outcomeOf } from '../run/run-outcome.ts'
 import { planOf } from '../run/simulation-plan.ts'
 import { describeError, type SimulationOptions, type SimulationResult } from '../run/simulation-run.ts'
 import { Fleet } from './fleet.ts'
@@ -52,7 +53,7 @@ export async function runOperations(options: SimulationOptions): Promise<Operati
         onFailure(new Error(`JEP-4: node ${node}: ${reason}`, { cause: error }))
     },
   })
-  const { kernel, trace } = world
+  const { kernel } = world
   const clock = new SimulatedClock({ kernel })
   const fleet = new Fleet({ world, plan, clock, onMark })
   world.log(`seed ${seed} ${JSON.stringify(plan)}`)
@@ -76,14 +77,11 @@ export async function runOperations(options: SimulationOptions): Promise<Operati
   } catch (thrown) {
     onFailure(thrown)
   }
-  const [events, virtualMs] = [kernel.executedEventCount, kernel.nowMs]
   return {
-    ...{ seed, plan, marks, events, virtualMs },
-    failure:
-      problems.length === 0 ? null : { what: describeError(problems[0]), atEvent: events, atMs: virtualMs },
-    digest: trace.digest(),
-    prefixes: trace.intermediateDigests,
+    seed,
+    plan,
+    marks,
     acknowledged: ledger.acknowledgedCount,
-    recent: trace.recentLines,
+    ...outcomeOf(world, problems.map(describeError)[0]),
   }
 }

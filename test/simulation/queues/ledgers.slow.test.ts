@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { failureHeaders } from '../../../src/model/queues/dead-letter-format.ts'
 import type { AcknowledgeType } from '../../../src/model/queues/share-state.ts'
+import { verdictOf } from '../invariants/fixtures.ts'
 import { PartitionModel } from '../modelled/partition-model.ts'
 import { type AcknowledgementOutcome, DeliveryLedger } from './delivery-ledger.ts'
 import { JobLedger } from './job-ledger.ts'
@@ -9,15 +10,6 @@ import { TimerLedger, type TimerVersion } from './timer-ledger.ts'
 const JOB = { group: 'mail', topic: 'jobs', partition: 0, offset: 0 }
 const POLICY = { attempts: 5, backoffMs: 100, backoffMaxMs: 150, lockMs: 1_000 }
 const encoder = new TextEncoder()
-
-function verdictOf(check: () => unknown): string {
-  try {
-    check()
-    return 'clean'
-  } catch (error) {
-    return (error as Error).message.split(':')[0]!
-  }
-}
 
 /** Each step is `time member action [outcome, or time of the fetch]`. `failover` begins a leader epoch, and `skew` makes a clock wrong. */
 function replay(script: string): DeliveryLedger {

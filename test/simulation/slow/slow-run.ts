@@ -1,12 +1,14 @@
 // Runs features on a cluster whose disks and links stay slow. Beside the invariants of replicas, metadata and transactions:
 //
 // - PROGRESS: every feature finishes its work while the cluster is slow
+
 import { RandomStreams } from '../../../src/testing/process/random-choices.ts'
 import { SimulationEnvironment } from '../../../src/testing/simulation/simulation-environment.ts'
 import { ClusterInvariants } from '../invariants/cluster-invariants.ts'
 import { LogObserver } from '../modelled/log-observer.ts'
 import { BUCKET, STORE_URL } from '../object-storage/tiering-plan.ts'
 import type { OperationsResult } from '../operations/operations-run.ts'
+import { outcomeOf, strictHooks } from '../run/run-outcome.ts'
 import { describeError, type SimulationOptions } from '../run/simulation-run.ts'
 import { SlowApplication } from './slow-application.ts'
 import { FEATURES, type SlowPlan, slowPlan } from './slow-plan.ts'
@@ -76,20 +78,13 @@ class SlowRun {
       streams,
       config: { ...HEALTHY, ...this.#plan },
       settings: settingsOf(this.#plan),
-      faultHooks: { onFault: () => {} },
-      onTraceLine: options.onLine,
-      onTurn: options.onTurn,
-      onStray: () => this.#fail(new Error('SIM-5: something real has woken simulated code')),
-      onLogEvent: (event) => this.#mark(`log ${event}`),
-      onLoggedError: (node, text) => this.#fail(new Error(`JEP-4: node ${node} logged an error: ${text}`)),
-      onFailure: ({ node, reason, error }) =>
-        this.#fail(new Error(`JEP-4: node ${node}: ${reason}`, { cause: error })),
+      ...strictHooks(options, this.#fail, (name) => this.#mark(name)),
     })
   }
 
   async run(): Promise<OperationsResult> {
     const { seed, eventsMax, invariants = true } = this.#options
-    const { kernel, trace } = this.#world
+    const { kernel } = this.#world
     const { syncMs, readMs, linkMs } = this.#plan.slowness
     this.#world.log(`seed ${seed} ${JSON.stringify(this.#plan)}`)
     kernel.schedule(0, () => {
@@ -107,16 +102,8 @@ class SlowRun {
       .catch(this.#fail)
     const stuck = [...this.#unfinished].map(({ name, status }) => `${name} still ${status}`)
     if (end === 'time') this.#fail(new Error(`PROGRESS: ${stuck.join('; ')}`))
-    const [events, virtualMs] = [kernel.executedEventCount, kernel.nowMs]
     const [what] = this.#problems.map(describeError)
-    return {
-      ...{ seed, events, virtualMs, plan: HEALTHY, marks: this.#marks },
-      failure: what === undefined ? null : { what, atEvent: events, atMs: virtualMs },
-      digest: trace.digest(),
-      prefixes: trace.intermediateDigests,
-      acknowledged: 0,
-      recent: trace.recentLines,
-    }
+    return { seed, plan: HEALTHY, marks: this.#marks, acknowledged: 0, ...outcomeOf(this.#world, what) }
   }
 
   async #useFeatures(): Promise<void> {

@@ -1,8 +1,10 @@
 // Runs one seed with standbys. A recovery loses committed records, so the checks of the other kinds of seeds do not apply.
+
 import { RandomStreams } from '../../../src/testing/process/random-choices.ts'
 import { SimulatedClock } from '../../../src/testing/simulation/simulated-clock.ts'
 import { SimulationEnvironment } from '../../../src/testing/simulation/simulation-environment.ts'
 import type { OperationsResult } from '../operations/operations-run.ts'
+import { outcomeOf } from '../run/run-outcome.ts'
 import { planOf } from '../run/simulation-plan.ts'
 import { describeError, type SimulationOptions } from '../run/simulation-run.ts'
 import { Application } from './application.ts'
@@ -46,7 +48,7 @@ export async function runStandby(options: SimulationOptions): Promise<Operations
         onFailure(new Error(`JEP-4: node ${node} logged an error: ${text}`))
     },
   })
-  const { kernel, trace, cluster } = world
+  const { kernel, cluster } = world
   const clock = new SimulatedClock({ kernel })
   const context = { world, plan, clock, random: streams.stream('steps'), onMark, onFailure }
   const regions = new Regions(context)
@@ -78,9 +80,9 @@ export async function runStandby(options: SimulationOptions): Promise<Operations
   } catch (thrown) {
     onFailure(thrown)
   }
-  const [events, virtualMs] = [kernel.executedEventCount, kernel.nowMs]
   return {
-    ...{ seed, marks, events, virtualMs },
+    seed,
+    marks,
     plan: {
       faults: [
         ...new Set([
@@ -91,12 +93,8 @@ export async function runStandby(options: SimulationOptions): Promise<Operations
         ]),
       ],
     },
-    failure:
-      problems.length === 0 ? null : { what: describeError(problems[0]), atEvent: events, atMs: virtualMs },
-    digest: trace.digest(),
-    prefixes: trace.intermediateDigests,
     acknowledged: application?.acknowledgedCount ?? 0,
-    recent: trace.recentLines,
+    ...outcomeOf(world, problems.map(describeError)[0]),
   }
 }
 

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { verdictOf } from '../invariants/fixtures.ts'
 import { PartitionModel } from '../modelled/partition-model.ts'
 import { BALANCES, DEAD_LETTERS, ORDERS } from './transaction-plan.ts'
 import { type Attempt, checkAtomicity, checkResults } from './transaction-promises.ts'
@@ -16,15 +17,6 @@ function modelOf(log: string, topic = BALANCES): PartitionModel {
       )
   }
   return model
-}
-
-function verdictOf(check: () => unknown): string {
-  try {
-    check()
-    return 'clean'
-  } catch (error) {
-    return (error as Error).message.split(':')[0]!
-  }
 }
 
 describe('the checkers of transactions', () => {

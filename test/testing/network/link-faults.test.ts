@@ -6,16 +6,11 @@ import {
   firstNumbers,
   fixedMs,
   numbersOf,
+  opened,
   RETRANSMIT_MS,
   sendNumbers,
   TestParties,
 } from './test-parties.ts'
-
-async function opened(options: ConstructorParameters<typeof TestParties>[0] = BARE) {
-  const parties = new TestParties(options)
-  const [a, b] = await parties.startAll('a', 'b')
-  return { parties, network: parties.network, a: a!, b: b!, ...(await parties.open(a!, b!)) }
-}
 
 describe('simulated network: faults of links', () => {
   it('cut: one way -> what goes there is held, what comes back arrives; unblocked, all arrives in order', async () => {

@@ -6,16 +6,10 @@ import {
   firstNumbers,
   fixedMs,
   numbersOf,
+  opened,
   RETRANSMIT_MS,
   sendNumbers,
-  TestParties,
 } from './test-parties.ts'
-
-async function opened(options: ConstructorParameters<typeof TestParties>[0] = BARE) {
-  const parties = new TestParties(options)
-  const [a, b] = await parties.startAll('a', 'b')
-  return { parties, network: parties.network, a: a!, b: b!, ...(await parties.open(a!, b!)) }
-}
 
 describe('simulated network: processes that end', () => {
   it('killed: some of what it had sent arrives, drawn, then the other end sees 1006; it hears nothing', async () => {

@@ -194,3 +194,10 @@ export function firstNumbers(count: number): number[] {
 export function closeCodes(probe: ChannelProbe): number[] {
   return probe.closes.map(({ code }) => code)
 }
+
+/** Two parties with an open connection from `a` to `b`. */
+export async function opened(options: ConstructorParameters<typeof TestParties>[0] = BARE) {
+  const parties = new TestParties(options)
+  const [a, b] = await parties.startAll('a', 'b')
+  return { parties, network: parties.network, a: a!, b: b!, ...(await parties.open(a!, b!)) }
+}

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
 import { decideAlterPartition } from '../../../../src/core/metadata/decisions/decide-alter-partition.ts'
-import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-brokers.ts'
 import {
   type ConfigChange,
   decideAlterTopicConfigs,
@@ -20,6 +19,7 @@ import {
   violations,
   withTopic,
 } from '../cluster-fixture.ts'
+import { fenced } from './broker-fixture.ts'
 
 const NAME = `name-of-${TOPIC}`
 
@@ -32,14 +32,6 @@ function altered(image: ClusterImage, settings: Readonly<Record<string, string |
   const next = decided(image, altering(image, changes))
   expect(violations(next)).toEqual([])
   return next
-}
-
-function fenced(image: ClusterImage, ...brokers: readonly number[]): ClusterImage {
-  return brokers.reduce((state, brokerId) => {
-    const brokerEpoch = epochOf(state, brokerId)
-    const due = { brokerId, brokerEpoch, evidence: 'link-closed', detail: 'test' } as const
-    return decided(state, decideFenceBroker(contextOf(state), due))
-  }, image)
 }
 
 const configsOf = (image: ClusterImage) => Object.fromEntries(image.topics.get(TOPIC)!.configs)

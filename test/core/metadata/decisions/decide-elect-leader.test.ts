@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { BrokerHealth } from '../../../../src/core/metadata/broker-health.ts'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
-import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-brokers.ts'
 import {
   decideElectLeaders,
   decidePreferredLeaders,
@@ -23,6 +22,7 @@ import {
   withTopic,
 } from '../cluster-fixture.ts'
 import { logOf, surveyOf } from '../survey-fixture.ts'
+import { fenced, unfenced } from './broker-fixture.ts'
 import { allSaid, FULL, misses, type Said, saying, WELL } from './conditions-fixture.ts'
 
 const NAME = `name-of-${TOPIC}`
@@ -41,12 +41,6 @@ function outcome(image: ClusterImage, fields: Partial<ElectLeaders>): string {
   expect(violations(next)).toEqual([])
   const { error } = decision.response.partitions[0]!
   return error === null ? show(partition(next)) : `${error.code}: ${error.detail.replace(NAME, 't')}`
-}
-
-function fenced(image: ClusterImage, brokerId: number): ClusterImage {
-  const brokerEpoch = epochOf(image, brokerId)
-  const due = { brokerId, brokerEpoch, evidence: 'link-closed', detail: 'test' } as const
-  return decided(image, decideFenceBroker(contextOf(image), due))
 }
 
 describe('elect leaders: a replica that holds all acknowledged records', () => {
@@ -122,21 +116,8 @@ describe('elect leaders: a replica that holds all acknowledged records', () => {
 
 describe('elect leaders: a partition without a leader', () => {
   // Broker 3 left the ISR first; 1 and 2 have all that is acknowledged, and are both down.
-  const down = [3, 2, 1].reduce(fenced, withTopic(clusterOf([1, 2, 3]), [{ replicas: [1, 2, 3] }]))
-  const image = decided(
-    down,
-    decideHeartbeat(contextOf(down), {
-      brokerId: 3,
-      brokerEpoch: epochOf(down, 3),
-      metadataOffset: down.metadataOffset,
-      wantUnfenced: true,
-      wantShutdown: false,
-      offlineLogs: [],
-      damagedLogs: [],
-      droppedTails: [],
-      appliedByOthers: Number.POSITIVE_INFINITY,
-    }),
-  )
+  const down = fenced(withTopic(clusterOf([1, 2, 3]), [{ replicas: [1, 2, 3] }]), 3, 2, 1)
+  const image = unfenced(down, 3)
 
   it('waits for its eligible replicas', () => {
     expect(show(partition(image))).toBe('leader none isr empty elr 1,2 epochs 1/3')
@@ -206,7 +187,7 @@ describe('elect leaders: a partition without a leader', () => {
         })
         return decided(back, beat)
       },
-      [3, 2, 1].reduce(fenced, topic),
+      fenced(topic, 3, 2, 1),
     )
     expect(show(partition(waiting))).toBe('leader none isr empty elr 1,2,3 cut 1@0:7,2@0:8 epochs 1/5')
     expect(outcome(waiting, { replica: 2 })).toMatch(/Start one of the brokers \[3\], which have them all/)

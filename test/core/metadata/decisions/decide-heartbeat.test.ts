@@ -1,8 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
 import { decideAlterPartition } from '../../../../src/core/metadata/decisions/decide-alter-partition.ts'
-import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-brokers.ts'
-import { decideHeartbeat, type Heartbeat } from '../../../../src/core/metadata/decisions/decide-heartbeat.ts'
 import { recoverablePartitions } from '../../../../src/core/metadata/decisions/decide-unclean-recovery.ts'
 import { imageOfRecords, recordsOfImage } from '../../../../src/core/metadata/image-snapshot.ts'
 import {
@@ -18,28 +15,7 @@ import {
   violations,
   withTopic,
 } from '../cluster-fixture.ts'
-
-function beat(image: ClusterImage, fields: Partial<Heartbeat> & { readonly brokerId: number }) {
-  return decideHeartbeat(contextOf(image), {
-    brokerEpoch: image.brokers.get(fields.brokerId)?.brokerEpoch ?? 0,
-    metadataOffset: image.metadataOffset,
-    wantUnfenced: true,
-    wantShutdown: false,
-    offlineLogs: [],
-    damagedLogs: [],
-    droppedTails: [],
-    appliedByOthers: Number.POSITIVE_INFINITY,
-    ...fields,
-  })
-}
-
-function fenced(image: ClusterImage, brokerId: number): ClusterImage {
-  const brokerEpoch = epochOf(image, brokerId)
-  return decided(
-    image,
-    decideFenceBroker(contextOf(image), { brokerId, brokerEpoch, evidence: 'link-closed', detail: 'test' }),
-  )
-}
+import { beat, fenced } from './broker-fixture.ts'
 
 describe('a heartbeat', () => {
   it('of a broker that serves -> nothing changes', () => {
@@ -199,7 +175,7 @@ describe('a heartbeat that reports a log of which a part is damaged', () => {
 describe('REP-30: a heartbeat that reports logs that were cut off', () => {
   const tail = { topicId: TOPIC, partition: 0, leaderEpoch: 0, endOffset: 7 }
   // Broker 3 left first, so 1 and 2 are eligible, and all are down.
-  const down = [3, 2, 1].reduce(fenced, withTopic(clusterOf([1, 2, 3]), [{ replicas: [1, 2, 3] }]))
+  const down = fenced(withTopic(clusterOf([1, 2, 3]), [{ replicas: [1, 2, 3] }]), 3, 2, 1)
   const back = registered(down, 1, { run: 2 })
   const waiting = decided(back, beat(back, { brokerId: 1, droppedTails: [tail] }))
 
@@ -252,7 +228,7 @@ describe('REP-30: a heartbeat that reports logs that were cut off', () => {
     const joined = decided(led, alter)
     expect(show(partition(joined))).toBe('leader 2 isr 1,2 epochs 2/6')
     // Its report when it is unfenced again in this run is old: it has been in sync.
-    const gone = [2, 1].reduce(fenced, joined)
+    const gone = fenced(joined, 2, 1)
     const again = decided(gone, beat(gone, { brokerId: 1, droppedTails: [tail] }))
     expect(show(partition(again))).toBe('leader 1 isr 1 elr 2 epochs 5/9')
   })

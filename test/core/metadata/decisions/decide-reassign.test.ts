@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
 import { decideAlterPartition } from '../../../../src/core/metadata/decisions/decide-alter-partition.ts'
-import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-brokers.ts'
 import {
   decideReassign,
   decideReplicaRemoval,
@@ -22,6 +21,7 @@ import {
   withFencing,
   withTopic,
 } from '../cluster-fixture.ts'
+import { fenced } from './broker-fixture.ts'
 
 const NAME = `name-of-${TOPIC}`
 
@@ -64,14 +64,6 @@ function alter(image: ClusterImage, isr: readonly NodeId[]) {
 
 function inSync(image: ClusterImage, isr: readonly NodeId[]): ClusterImage {
   return decided(image, alter(image, isr))
-}
-
-function fenced(image: ClusterImage, brokerId: NodeId): ClusterImage {
-  const broker = { brokerId, brokerEpoch: epochOf(image, brokerId) }
-  return decided(
-    image,
-    decideFenceBroker(contextOf(image), { ...broker, evidence: 'link-closed', detail: 'test' }),
-  )
 }
 
 function shown(image: ClusterImage): string {

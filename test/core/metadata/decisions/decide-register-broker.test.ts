@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { ClusterImage } from '../../../../src/core/metadata/cluster-image.ts'
 import {
-  decideFenceBroker,
   decideRegisterBroker,
   type RegisterBroker,
 } from '../../../../src/core/metadata/decisions/decide-brokers.ts'
@@ -20,6 +19,7 @@ import {
   violations,
   withTopic,
 } from '../cluster-fixture.ts'
+import { fenced } from './broker-fixture.ts'
 
 function request(fields: Partial<RegisterBroker> = {}): RegisterBroker {
   return {
@@ -34,16 +34,6 @@ function request(fields: Partial<RegisterBroker> = {}): RegisterBroker {
     isIncarnationRunning: () => false,
     ...fields,
   }
-}
-
-function fenced(image: ClusterImage, brokerId: number): ClusterImage {
-  const decision = decideFenceBroker(contextOf(image), {
-    brokerId,
-    brokerEpoch: epochOf(image, brokerId),
-    evidence: 'link-closed',
-    detail: 'test',
-  })
-  return decided(image, decision)
 }
 
 describe('register a broker', () => {

@@ -2,12 +2,10 @@ import { describe, expect, it } from 'vitest'
 import { BrokerHealth } from '../../../../src/core/metadata/broker-health.ts'
 import type { ClusterImage, PartitionImage } from '../../../../src/core/metadata/cluster-image.ts'
 import { decideAlterPartition } from '../../../../src/core/metadata/decisions/decide-alter-partition.ts'
-import { decideFenceBroker } from '../../../../src/core/metadata/decisions/decide-brokers.ts'
 import {
   decideElectLeaders,
   decidePreferredLeaders,
 } from '../../../../src/core/metadata/decisions/decide-elections.ts'
-import { decideHeartbeat } from '../../../../src/core/metadata/decisions/decide-heartbeat.ts'
 import { decideReassign } from '../../../../src/core/metadata/decisions/decide-reassign.ts'
 import {
   decideReplicaRole,
@@ -27,6 +25,7 @@ import {
   violations,
   withTopic,
 } from '../cluster-fixture.ts'
+import { fenced, unfenced } from './broker-fixture.ts'
 
 const NAME = `name-of-${TOPIC}`
 
@@ -51,31 +50,6 @@ const shown = (state: PartitionImage): string =>
 
 const of = (fixture: PartitionFixture, configs: Readonly<Record<string, string>> = {}) =>
   withTopic(clusterOf([1, 2, 3, 4]), [fixture], TOPIC, configs)
-
-function fenced(image: ClusterImage, ...brokers: readonly number[]): ClusterImage {
-  return brokers.reduce((state, brokerId) => {
-    const brokerEpoch = epochOf(state, brokerId)
-    const due = { brokerId, brokerEpoch, evidence: 'link-closed', detail: 'test' } as const
-    return decided(state, decideFenceBroker(contextOf(state), due))
-  }, image)
-}
-
-function unfenced(image: ClusterImage, brokerId: number): ClusterImage {
-  return decided(
-    image,
-    decideHeartbeat(contextOf(image), {
-      brokerId,
-      brokerEpoch: epochOf(image, brokerId),
-      metadataOffset: image.metadataOffset,
-      wantUnfenced: true,
-      wantShutdown: false,
-      offlineLogs: [],
-      damagedLogs: [],
-      droppedTails: [],
-      appliedByOthers: Number.POSITIVE_INFINITY,
-    }),
-  )
-}
 
 const THREE = { replicas: [1, 2, 3] }
 const OBSERVED = { replicas: [1, 2, 3], observers: [3] }

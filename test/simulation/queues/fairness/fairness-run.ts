@@ -1,4 +1,5 @@
 // Runs a queue on a cluster without faults, because a fault excuses any wait, and IDLE-SLOT is about those without an excuse.
+
 import type { Random } from '../../../../src/base/random.ts'
 import { text } from '../../../../src/client/typed/codecs/schema-codecs.ts'
 import {
@@ -10,6 +11,7 @@ import { unhealthyReason } from '../../../../src/testing/simulation/simulated-cl
 import { SimulationEnvironment } from '../../../../src/testing/simulation/simulation-environment.ts'
 import type { OperationsResult } from '../../operations/operations-run.ts'
 import { sleep } from '../../run/operator.ts'
+import { outcomeOf, strictHooks } from '../../run/run-outcome.ts'
 import { describeError, type SimulationOptions } from '../../run/simulation-run.ts'
 import { HEALTHY, RARE_HEARTBEATS } from '../../slow/slow-run.ts'
 import { controlOptions, reporting } from '../queue-workers.ts'
@@ -49,21 +51,14 @@ class FairnessRun {
       streams,
       config: { ...HEALTHY, nodes: this.#plan.nodes, voters: 1 },
       settings: { ...RARE_HEARTBEATS, 'offsets.topic.num.partitions': 1 },
-      faultHooks: { onFault: () => {} },
-      onTraceLine: options.onLine,
-      onTurn: options.onTurn,
-      onStray: () => this.#fail(new Error('SIM-5: something real has woken simulated code')),
-      onLogEvent: (event) => this.#mark(`log ${event}`),
-      onLoggedError: (node, line) => this.#fail(new Error(`JEP-4: node ${node} logged an error: ${line}`)),
-      onFailure: ({ node, reason, error }) =>
-        this.#fail(new Error(`JEP-4: node ${node}: ${reason}`, { cause: error })),
+      ...strictHooks(options, this.#fail, (name) => this.#mark(name)),
     })
     this.#ledger = new IdleSlotLedger(this.#plan.controls, () => this.#world.kernel.nowMs)
   }
 
   async run(): Promise<OperationsResult> {
     const { seed, eventsMax } = this.#options
-    const { kernel, trace } = this.#world
+    const { kernel } = this.#world
     this.#world.log(`seed ${seed} ${JSON.stringify(this.#plan)}`)
     kernel.schedule(0, () => {
       this.#useQueue().catch(this.#fail)
@@ -76,16 +71,8 @@ class FairnessRun {
       })
       .catch(this.#fail)
     if (end === 'time') this.#fail(new Error('LIVENESS: the queue was not set up in time'))
-    const [events, virtualMs] = [kernel.executedEventCount, kernel.nowMs]
     const [what] = this.#problems.map(describeError)
-    return {
-      ...{ seed, events, virtualMs, plan: HEALTHY, marks: this.#marks },
-      failure: what === undefined ? null : { what, atEvent: events, atMs: virtualMs },
-      digest: trace.digest(),
-      prefixes: trace.intermediateDigests,
-      acknowledged: 0,
-      recent: trace.recentLines,
-    }
+    return { seed, plan: HEALTHY, marks: this.#marks, acknowledged: 0, ...outcomeOf(this.#world, what) }
   }
 
   async #useQueue(): Promise<void> {
