@@ -8,9 +8,9 @@ export const PRODUCER_MUTANTS: readonly Mutant[] = [
     item: 'TXN-03',
     edit: {
       file: 'src/io/storage/partition-log/partition-log.ts',
-      text: 'this.#context.epochs.begin({ epoch: leaderEpoch, startOffset: this.logEndOffset })',
+      text: 'this.context.epochs.begin({ epoch: leaderEpoch, startOffset: this.logEndOffset })',
       replacement:
-        'this.#context.epochs.begin({ epoch: leaderEpoch, startOffset: this.logEndOffset }); this.producers.state.restore({ entries: new Map(), evicted: [] })',
+        'this.context.epochs.begin({ epoch: leaderEpoch, startOffset: this.logEndOffset }); this.producers.state.restore({ entries: new Map(), evicted: [] })',
     },
     killer: { kind: 'simulation', expected: /CHK-5\b/ },
   },
