@@ -116,11 +116,7 @@ async function prepareScan(stage: Stage, endOffset: number): Promise<(route: Rou
   return async ({ endpoint }) => {
     const store = openStore(minio, endpoint)
     const buffers = new ReadBuffers(new TailCacheBudget(NODE_SETTINGS['log.tail.cache.bytes'].fallback))
-    const reader = new RemoteLogReader({
-      environment: { cpu, clock: createNodeClock() },
-      cacheBytes,
-      buffers,
-    })
+    const reader = new RemoteLogReader(cpu, createNodeClock(), cacheBytes, buffers)
     const objects = new PartitionObjects({ store, directory: `${dirname(root)}/` })
     try {
       for await (const { batches } of reader.scan(objects, range)) buffers.recycle(batches)

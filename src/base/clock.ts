@@ -53,11 +53,11 @@ export const RUNNING_TIME_TICK_MS = 500
  * silence that a pause of its own process, or of the whole machine, has caused.
  */
 export class RunningTime {
-  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #clock: Clock
   #countedMs = 0
   #tickedAtMs: number
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+  constructor(clock: Clock) {
     this.#clock = clock
     this.#tickedAtMs = clock.monotonicMs()
   }

@@ -400,7 +400,7 @@ export function createClient(options: CreateClientOptions): Client {
     log,
     cpu: createWebCpu(),
     hashing: createWebHashing(),
-    transport: new WebTransport({ clock, WebSocket }),
+    transport: new WebTransport(clock, WebSocket),
     crossRequestError: createRequestCheck(),
   }
   return new Client(

@@ -78,7 +78,7 @@ export function createReader(options: CreateReaderOptions): Reader {
     log,
     cpu: { ...createWebChecksums(), codec },
     hashing: createWebHashing(),
-    transport: new WebTransport({ clock, WebSocket }),
+    transport: new WebTransport(clock, WebSocket),
     crossRequestError: createRequestCheck(),
   }
   return new Reader({ ...resolved, environment, loadCodec })

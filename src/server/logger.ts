@@ -49,7 +49,7 @@ function droppedLinesWarning(lines: number): string {
  * @param level debug, info, warn, error or silent.
  */
 export function createLogger(level: string): Log {
-  const sink = new LogSink({ fd: openStderr(), formatDroppedLinesNotice: droppedLinesWarning })
+  const sink = new LogSink(openStderr(), droppedLinesWarning)
   const logger = pino(
     {
       level,

@@ -43,11 +43,7 @@ export class PeerConnections {
     this.#history = history
     this.#dialFailureLog = new PeerFailureLog(environment.log)
     this.#stuckConnectionReplacer = new StuckConnectionReplacer(environment)
-    this.#relays = new Relays({
-      clock: environment.clock,
-      router,
-      dial: (nodeId) => this.#dialForRelay(nodeId),
-    })
+    this.#relays = new Relays(environment.clock, router, (nodeId) => this.#dialForRelay(nodeId))
   }
 
   /**

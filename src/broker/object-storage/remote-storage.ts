@@ -46,11 +46,12 @@ export function createRemoteReaders(
 ): RemoteReaders {
   const { environment, settings, directory } = broker
   const stores = new ObjectStores(broker)
-  const reader = new RemoteLogReader({
-    environment,
-    cacheBytes: settings.remote.cacheBytes,
-    buffers: directory.readBuffers,
-  })
+  const reader = new RemoteLogReader(
+    environment.cpu,
+    environment.clock,
+    settings.remote.cacheBytes,
+    directory.readBuffers,
+  )
   const context: RemoteReadContext = {
     ...broker,
     stores,

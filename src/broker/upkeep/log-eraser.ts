@@ -224,7 +224,7 @@ async function findKeys(
   if (keyIndex === null || isOldEnough === null) return null
   const stableBelow = log.transactions.lastStableOffset(compactableBelow)
   const keysMax = Math.max(1, stableBelow - log.compaction.erasedBelow)
-  const keys = new KeyMap({ maxBytes: keyMapBytes, keysMax, seed })
+  const keys = new KeyMap(keyMapBytes, keysMax, seed)
   let endOffset: Offset | null = null
   try {
     for await (const marker of pendingMarkers(keyIndex, stableBelow)) {

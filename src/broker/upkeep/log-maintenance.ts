@@ -47,11 +47,9 @@ export class LogMaintenance {
       recovery?.stage === 'unsorted' ? environment.clock.wallMs() : (recovery?.sortedAtMs ?? 0)
     this.#startupTopics = new Set(directory.partitions().map(({ topicId }) => topicId))
     this.#repairer = new ReplicaRepairer(context, remoteReads)
-    this.#scrub = new LogScrub({
-      ...environment,
-      settings: settings.scrub,
-      logs: () => Array.from(registry.hostedPartitions, ({ log }) => log),
-    })
+    this.#scrub = new LogScrub(environment.clock, environment.log, settings.scrub, () =>
+      Array.from(registry.hostedPartitions, ({ log }) => log),
+    )
     this.voterClockReader = new VoterClockReader(context)
     this.clockCheck = new ClockCheck(context, this.voterClockReader)
     const { clockCheck } = this

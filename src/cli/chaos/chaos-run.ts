@@ -75,12 +75,10 @@ class ChaosRun {
   constructor(options: ChaosRunOptions, cluster: ChaosCluster, historyFd: number) {
     this.#options = options
     this.#cluster = cluster
-    this.#recorder = new HistoryRecorder({
-      onEvent: (event: HistoryEvent) => {
-        // Write synchronously, so that the recorded operations survive a crash of this process.
-        writeSync(historyFd, historyLine(event))
-        options.statistics.add(event)
-      },
+    this.#recorder = new HistoryRecorder((event: HistoryEvent) => {
+      // Write synchronously, so that the recorded operations survive a crash of this process.
+      writeSync(historyFd, historyLine(event))
+      options.statistics.add(event)
     })
   }
 

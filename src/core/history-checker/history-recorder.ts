@@ -12,11 +12,6 @@ import {
 /** The event that started an operation; pass it to `complete` when the operation ends. */
 export type Invocation = HistoryEvent & { readonly type: 'invoke' }
 
-interface HistoryRecorderOptions {
-  /** Called with each event as it is recorded, for example to write it to a file. */
-  readonly onEvent?: (event: HistoryEvent) => void
-}
-
 interface NewInvocation {
   readonly process: number
   /** The invocation time; not earlier than the previous event. */
@@ -44,8 +39,9 @@ export class HistoryRecorder {
   readonly #onEvent: (event: HistoryEvent) => void
   #nextProcessId = 0
 
-  constructor(options: HistoryRecorderOptions = {}) {
-    this.#onEvent = options.onEvent ?? (() => {})
+  /** @param onEvent is called with each event as it is recorded, for example to write it to a file. */
+  constructor(onEvent: (event: HistoryEvent) => void = () => {}) {
+    this.#onEvent = onEvent
   }
 
   /** A live view of all events so far. */

@@ -143,26 +143,24 @@ export function groupSegments<S extends CleanableSegment>(
   return groups
 }
 
-interface CompactionRecordFilterOptions {
-  /** The latest offset of each key in the dirty part of the log. */
-  readonly keys: KeyMap
-  /** The key map covers only offsets below this; all later records are kept. */
-  readonly keyMapEndOffset: Offset
-  /** Tombstones and transaction markers below this offset may be removed. */
-  readonly removableBelow: Offset
-}
-
 /**
  * Decides which records a compaction keeps: the latest record of each key, and a tombstone or transaction marker until it has expired. If
  * in doubt a record is kept, which only costs space.
  */
 export class CompactionRecordFilter {
-  readonly #options: CompactionRecordFilterOptions
+  /** The latest offset of each key in the dirty part of the log. */
+  readonly #keys: KeyMap
+  /** The key map covers only offsets below this; all later records are kept. */
+  readonly #keyMapEndOffset: Offset
+  /** Tombstones and transaction markers below this offset may be removed. */
+  readonly #removableBelow: Offset
   #sawUnreadableBatch = false
   #firstExpiringOffset: Offset | null = null
 
-  constructor(options: CompactionRecordFilterOptions) {
-    this.#options = options
+  constructor(keys: KeyMap, keyMapEndOffset: Offset, removableBelow: Offset) {
+    this.#keys = keys
+    this.#keyMapEndOffset = keyMapEndOffset
+    this.#removableBelow = removableBelow
   }
 
   /**
@@ -180,18 +178,16 @@ export class CompactionRecordFilter {
 
   /** Call for each record in offset order, from the log start offset on. */
   keeps(record: RecordCursor): boolean {
-    const { keys, keyMapEndOffset } = this.#options
-    if (!hasCompactableKey(record) || record.offset >= keyMapEndOffset) return true
-    if (keys.latestOffset(keySlice(record)) > record.offset) return false
+    if (!hasCompactableKey(record) || record.offset >= this.#keyMapEndOffset) return true
+    if (this.#keys.latestOffset(keySlice(record)) > record.offset) return false
     const isTombstone = record.valueBytes < 0
     return !isTombstone || this.#sawUnreadableBatch || this.keepsExpiring(record.offset)
   }
 
   /** Whether it is too early to remove the tombstone or marker at this offset. Call in offset order. */
   keepsExpiring(offset: Offset): boolean {
-    const { removableBelow, keyMapEndOffset } = this.#options
-    if (offset < removableBelow) return false
-    if (offset < keyMapEndOffset) this.#firstExpiringOffset ??= offset
+    if (offset < this.#removableBelow) return false
+    if (offset < this.#keyMapEndOffset) this.#firstExpiringOffset ??= offset
     return true
   }
 }

@@ -4,15 +4,6 @@ import { assert } from '../../base/assert.ts'
 import type { Offset } from '../../model/ids.ts'
 import { COMPACTION_KEY_MAX_BYTES } from '../../model/limits.ts'
 
-interface KeyMapOptions {
-  /** Bytes for all keys and entries, 1 MiB or more; memory for keys is allocated as needed. */
-  readonly maxBytes: number
-  /** An upper bound on the number of keys, so that a small log gets a small table. */
-  readonly keysMax: number
-  /** Two secret random int32 values, so that clients cannot choose colliding keys (hash flooding). */
-  readonly seed: readonly [number, number]
-}
-
 export interface KeySlice {
   readonly bytes: Uint8Array
   readonly position: number
@@ -43,19 +34,21 @@ export class KeyMap {
   #lastChunkUsedBytes = KEY_CHUNK_BYTES
   #count = 0
 
-  constructor(options: KeyMapOptions) {
-    assert(options.maxBytes >= KEY_CHUNK_BYTES, 'a key map has at least 1 MiB')
+  /**
+   * @param maxBytes for all keys and entries, 1 MiB or more; memory for keys is allocated as needed.
+   * @param keysMax an upper bound on the number of keys, so that a small log gets a small table.
+   * @param seed two secret random int32 values, so that clients cannot choose colliding keys (hash flooding).
+   */
+  constructor(maxBytes: number, keysMax: number, seed: readonly [number, number]) {
+    assert(maxBytes >= KEY_CHUNK_BYTES, 'a key map has at least 1 MiB')
     // Half of the memory is for the table and half for the keys; both fill up together at keys of about 20 bytes.
-    const slotsMax = options.maxBytes / 2 / HASH_SLOT_BYTES
-    const wantedSlots = Math.min(slotsMax, Math.ceil(options.keysMax / LOAD_FACTOR_MAX) + 1)
+    const slotsMax = maxBytes / 2 / HASH_SLOT_BYTES
+    const wantedSlots = Math.min(slotsMax, Math.ceil(keysMax / LOAD_FACTOR_MAX) + 1)
     const slots = 2 ** Math.floor(Math.log2(Math.max(HASH_SLOTS_MIN, Math.min(slotsMax, 2 * wantedSlots))))
-    this.#hashSeed = options.seed
+    this.#hashSeed = seed
     this.#slotIndexMask = slots - 1
     this.#keyCountMax = Math.floor(slots * LOAD_FACTOR_MAX)
-    this.#keyChunksMax = Math.max(
-      1,
-      Math.floor((options.maxBytes - slots * HASH_SLOT_BYTES) / KEY_CHUNK_BYTES),
-    )
+    this.#keyChunksMax = Math.max(1, Math.floor((maxBytes - slots * HASH_SLOT_BYTES) / KEY_CHUNK_BYTES))
     // The table never grows: rehashing millions of entries would block the event loop.
     const table = new ArrayBuffer(slots * HASH_SLOT_BYTES)
     this.#hashTableUint32View = new Uint32Array(table)

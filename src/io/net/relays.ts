@@ -14,22 +14,17 @@ import type { Connection } from './connection.ts'
 import type { Call, Router } from './router.ts'
 import type { Channel, ChannelHandlers, CloseReason, Transport } from './transport.ts'
 
-interface RelaysOptions {
-  readonly clock: Clock
-  readonly router: Router
-  /** Opens a channel to another node, without a handshake. */
-  readonly dial: (nodeId: NodeId) => Promise<Channel>
-}
-
 export class Relays {
-  readonly #options: RelaysOptions
+  readonly #clock: Clock
+  /** Opens a channel to another node, without a handshake. */
+  readonly #dial: (nodeId: NodeId) => Promise<Channel>
   readonly #channels = new Map<Connection, Map<number, RelayChannel>>()
   #nextRelayId = 0
 
   /** Only authenticated peers may call the relay APIs. */
-  constructor(options: RelaysOptions) {
-    this.#options = options
-    const { router } = options
+  constructor(clock: Clock, router: Router, dial: (nodeId: NodeId) => Promise<Channel>) {
+    this.#clock = clock
+    this.#dial = dial
     router.handle(openRelay, async (call) => {
       await this.#handleOpenRelay(call)
       return { body: {} }
@@ -73,7 +68,7 @@ export class Relays {
     const caller = this.#add(connection, body.relayId, connection.remoteAddress)
     let target: Channel
     try {
-      target = await this.#options.dial(body.nodeId)
+      target = await this.#dial(body.nodeId)
     } catch (error) {
       caller.onTunnelClosed()
       throw error
@@ -97,7 +92,7 @@ export class Relays {
       throw new VltavaError('SERVER_BUSY', `This connection carries ${channels.size} relays already.`)
     const onEnded = (): void => void channels.delete(relayId)
     const channel = new RelayChannel({
-      clock: this.#options.clock,
+      clock: this.#clock,
       carrierConnection,
       relayId,
       remoteAddress,

@@ -29,16 +29,12 @@ const FAST_CONNECTION_WINDOW_BYTES = 64 * 1024 * 1024
 /** If two throughput measurements are further apart than this, the connection may have been idle in between. */
 const THROUGHPUT_SAMPLE_GAP_MAX_MS = 750
 
-interface TransferMonitorOptions {
-  readonly clock: Clock
-  /** Total bytes received, including those of an incomplete message. */
-  readonly receivedBytes: () => number
-  /** Returns the ping's correlation id, or null if the connection is closed. */
-  readonly sendPing: () => number | null
-}
-
 export class TransferMonitor {
-  readonly #options: TransferMonitorOptions
+  readonly #clock: Clock
+  /** Total bytes received, including those of an incomplete message. */
+  readonly #receivedBytes: () => number
+  /** Returns the ping's correlation id, or null if the connection is closed. */
+  readonly #sendPing: () => number | null
   readonly #downloadWindow = new TransferWindow()
   readonly #uploadWindow = new TransferWindow()
   /** For each ping in flight, by correlation id: the total bytes sent up to and including it. */
@@ -56,9 +52,11 @@ export class TransferMonitor {
   #lastDownloadPollAtMs = Number.NEGATIVE_INFINITY
   #downloadProgressAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(options: TransferMonitorOptions) {
-    this.#options = options
-    this.#receivedBytesAtMessageEnd = this.#receivedBytesAtLastProgress = options.receivedBytes()
+  constructor(clock: Clock, receivedBytes: () => number, sendPing: () => number | null) {
+    this.#clock = clock
+    this.#receivedBytes = receivedBytes
+    this.#sendPing = sendPing
+    this.#receivedBytesAtMessageEnd = this.#receivedBytesAtLastProgress = receivedBytes()
   }
 
   get sentBytes(): number {
@@ -84,8 +82,7 @@ export class TransferMonitor {
 
   /** The `maxBytes` for the next fetch: the limit on incoming bytes in flight, divided among the large fetches. */
   get nextFetchMaxBytes(): number {
-    const { clock, receivedBytes } = this.#options
-    this.#downloadWindow.recordTransferred(receivedBytes(), clock.monotonicMs())
+    this.#downloadWindow.recordTransferred(this.#receivedBytes(), this.#clock.monotonicMs())
     return Math.max(
       LARGE_TRANSFER_BYTES,
       Math.floor(this.#downloadWindow.bytes / (this.#largeFetchesInFlight + 1)),
@@ -100,7 +97,7 @@ export class TransferMonitor {
 
   /** How many more bytes may be sent before earlier ones are confirmed. At 0 or less, wait for `onUploadCapacity`. */
   get uploadCapacityBytes(): number {
-    this.#uploadWindow.recordTransferred(this.#confirmedSentBytes, this.#options.clock.monotonicMs())
+    this.#uploadWindow.recordTransferred(this.#confirmedSentBytes, this.#clock.monotonicMs())
     return this.#uploadWindow.bytes - (this.#sentBytes - this.#confirmedSentBytes)
   }
 
@@ -120,7 +117,7 @@ export class TransferMonitor {
   }
 
   recordReceived(bytes: number, isRequested: boolean): void {
-    this.#receivedBytesAtMessageEnd = this.#options.receivedBytes()
+    this.#receivedBytesAtMessageEnd = this.#receivedBytes()
     if (!isRequested) this.#nonResponseBytes += bytes + FRAME_HEADER_BYTES
   }
 
@@ -136,7 +133,7 @@ export class TransferMonitor {
 
   /** Sends a ping. Its pong confirms all bytes sent so far, and arrives after all data that the remote end has already sent. */
   ping(): void {
-    const id = this.#options.sendPing()
+    const id = this.#sendPing()
     if (id !== null) this.#sentBytesByPingId.set(id, this.#sentBytes)
   }
 
@@ -147,7 +144,7 @@ export class TransferMonitor {
   /** Handles the remote end's report of its total received bytes. Returns whether that confirms additional bytes. */
   onUploadProgressReport(receivedBytes: number): boolean {
     if (receivedBytes <= Math.max(this.#confirmedSentBytes, this.#remoteReceivedBytes)) return false
-    const nowMs = this.#options.clock.monotonicMs()
+    const nowMs = this.#clock.monotonicMs()
     if (nowMs - this.#lastProgressReportAtMs > THROUGHPUT_SAMPLE_GAP_MAX_MS)
       this.#uploadWindow.endSaturation()
     this.#remoteReceivedBytes = receivedBytes
@@ -159,7 +156,7 @@ export class TransferMonitor {
 
   /** Call regularly while requests are in flight. Returns a lower bound of when response bytes last arrived. */
   pollDownloadProgress(nowMs: number): number {
-    const receivedBytes = this.#options.receivedBytes()
+    const receivedBytes = this.#receivedBytes()
     const requestedBytes = receivedBytes - this.#nonResponseBytes
     const hasProgressed = requestedBytes - this.#receivedBytesAtLastProgress >= MIN_PROGRESS_BYTES
     if (hasProgressed) this.#downloadProgressAtMs = this.#lastDownloadPollAtMs
@@ -176,7 +173,7 @@ export class TransferMonitor {
 
   /** Shrinks both limits on bytes in flight, because a timeout may be the only sign that the network has slowed down. */
   onRequestTimeout(nowMs: number): void {
-    this.#downloadWindow.reset(this.#options.receivedBytes(), nowMs)
+    this.#downloadWindow.reset(this.#receivedBytes(), nowMs)
     this.#uploadWindow.reset(this.#confirmedSentBytes, nowMs)
   }
 
@@ -307,11 +304,11 @@ export class ControlMessageHandler implements LivenessSignals {
     const { channel, clock } = options
     const { liveness } = channel
     this.#options = options
-    this.monitor = new TransferMonitor({
+    this.monitor = new TransferMonitor(
       clock,
-      receivedBytes: liveness === undefined ? () => this.receivedBytes : () => liveness.receivedBytes,
-      sendPing: () => this.#sendPing(),
-    })
+      liveness === undefined ? () => this.receivedBytes : () => liveness.receivedBytes,
+      () => this.#sendPing(),
+    )
   }
 
   get receivedBytes(): number {

@@ -13,7 +13,7 @@ const POLL = { f: 'poll', steps: [['poll']] } as const
 describe('HistoryRecorder', () => {
   it('an operation -> its two events, counted from 0, and each is told as it happens', () => {
     const told: HistoryEvent[] = []
-    const recorder = new HistoryRecorder({ onEvent: (event) => told.push(event) })
+    const recorder = new HistoryRecorder((event) => told.push(event))
     const invocation = recorder.invoke({ process: 3, timeMs: 5, operation: SEND })
     expect([...recorder.pendingInvocations.keys()]).toEqual([3])
     recorder.complete(invocation, { type: 'fail', timeMs: 7, error: 'NOT_ENOUGH_REPLICAS' })

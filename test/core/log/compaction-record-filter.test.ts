@@ -35,15 +35,11 @@ function survivors({ records, mapEndOffset, tombstoneHorizon: goBelow, unreadabl
   }
   const batch = builder.build()
   const end = mapEndOffset ?? records.length
-  const keys = new KeyMap({ maxBytes: 1024 * 1024, keysMax: records.length, seed: [7, 8] })
+  const keys = new KeyMap(1024 * 1024, records.length, [7, 8])
   visitRecords(batch, (record) => {
     if (record.offset < end && hasCompactableKey(record)) keys.put(keySlice(record), record.offset)
   })
-  const survival = new CompactionRecordFilter({
-    keys,
-    keyMapEndOffset: end,
-    removableBelow: goBelow ?? 0,
-  })
+  const survival = new CompactionRecordFilter(keys, end, goBelow ?? 0)
   if (unreadable) survival.markUnreadableBatch()
   const kept: number[] = []
   visitRecords(batch, (record) => {

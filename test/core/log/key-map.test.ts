@@ -25,7 +25,7 @@ describe('KeyMap', () => {
     const key = fc.oneof(fc.string({ maxLength: 3 }), fc.string({ maxLength: 60 }))
     fc.assert(
       fc.property(fc.array(fc.tuple(key, fc.nat())), (puts) => {
-        const map = new KeyMap({ maxBytes: 1024 * 1024, keysMax: puts.length, seed: SEED })
+        const map = new KeyMap(1024 * 1024, puts.length, SEED)
         const model = new Map<string, number>()
         for (const [text, offset] of puts) {
           expect(map.put(placeOf(text), offset)).toBe(true)
@@ -39,7 +39,7 @@ describe('KeyMap', () => {
   })
 
   it('an offset beyond 2^53/2 -> kept exactly', () => {
-    const map = new KeyMap({ maxBytes: 1024 * 1024, keysMax: 1, seed: SEED })
+    const map = new KeyMap(1024 * 1024, 1, SEED)
     map.put(placeOf('k'), Number.MAX_SAFE_INTEGER)
     expect(map.latestOffset(placeOf('k'))).toBe(Number.MAX_SAFE_INTEGER)
   })
@@ -48,7 +48,7 @@ describe('KeyMap', () => {
     ['short keys: the table is full', 4, 1],
     ['long keys: the room for keys is full', 50_000, 2],
   ])('%s -> no further key is taken, and those that were stay', (_what, length, mebibytes) => {
-    const map = new KeyMap({ maxBytes: mebibytes * 1024 * 1024, keysMax: 10 ** 9, seed: SEED })
+    const map = new KeyMap(mebibytes * 1024 * 1024, 10 ** 9, SEED)
     const textOf = (i: number): string => String(i).padStart(length, 'k')
     let count = 0
     while (map.put(placeOf(textOf(count)), count)) count++

@@ -48,10 +48,7 @@ describe('request table', () => {
     for (const timeoutMs of [2_000, 5_000, 30_000]) {
       clock.advance(70.1)
       const receivedBytes = (): number => pollTimesMs.push(Math.round(clock.monotonicMs()))
-      const table = new RequestTable(
-        clock,
-        new TransferMonitor({ clock, receivedBytes, sendPing: () => null }),
-      )
+      const table = new RequestTable(clock, new TransferMonitor(clock, receivedBytes, () => null))
       table.add(1, { api: fetch, timeoutMs, onResponse: () => {}, onFailure: () => {} })
     }
     pollTimesMs.length = 0

@@ -63,10 +63,7 @@ describeTransportContract({
 describeTransportContract({
   name: 'web',
   create: () => ({
-    transport: new WebTransport({
-      clock,
-      WebSocket: WebSocket as unknown as BrowserWebSocketConstructor,
-    }),
+    transport: new WebTransport(clock, WebSocket as unknown as BrowserWebSocketConstructor),
     listeners: new WsListenerFactory({ clock, log: silentLog }),
   }),
   abortCode: 1005,

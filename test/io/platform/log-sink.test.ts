@@ -27,8 +27,7 @@ describe('log sink', () => {
   beforeEach(() => void vi.useFakeTimers())
   afterEach(() => void vi.useRealTimers())
 
-  const sinkOn = (file: FakeFile): LogSink =>
-    new LogSink({ fd: 2, write: file.write, formatDroppedLinesNotice: (count) => `lost ${count}\n` })
+  const sinkOn = (file: FakeFile): LogSink => new LogSink(2, (count) => `lost ${count}\n`, file.write)
 
   it('a file with room -> each line at once', () => {
     const file = new FakeFile()

@@ -193,7 +193,7 @@ export class BackupInvariants {
     const { ledger, clock } = this.#options
     const store = new MemoryObjectStore()
     for (const key of keys) store.bucket.set(key, ledger.bucket.peek(key)!)
-    const reader = new RemoteLogReader({ environment: { cpu, clock }, cacheBytes: 64 * 1024 * 1024 })
+    const reader = new RemoteLogReader(cpu, clock, 64 * 1024 * 1024)
     const objects = new PartitionObjects({ store, directory })
     const records: ReadRecord[] = []
     for await (const bytes of restoredBatches({ reader, objects, range, cpu }))

@@ -38,31 +38,28 @@ export interface BrowserWebSocket {
 
 export type BrowserWebSocketConstructor = new (url: string, protocols: string | string[]) => BrowserWebSocket
 
-interface WebTransportOptions {
-  readonly clock: Clock
-  readonly WebSocket: BrowserWebSocketConstructor
-}
-
 const READY_STATE_OPEN = 1
 /** A browser has no event for an empty send buffer, so a full one is polled at this interval. */
 const DRAIN_POLL_MS = 10
 
 /** A browser WebSocket exposes no HTTP status, failure cause or pings. */
 export class WebTransport implements Transport {
-  readonly #options: WebTransportOptions
+  readonly #clock: Clock
+  readonly #WebSocket: BrowserWebSocketConstructor
 
-  constructor(options: WebTransportOptions) {
-    this.#options = options
+  constructor(clock: Clock, WebSocket: BrowserWebSocketConstructor) {
+    this.#clock = clock
+    this.#WebSocket = WebSocket
   }
 
   connect(url: string, options: ConnectOptions): Promise<Channel> {
-    const { clock, WebSocket } = this.#options
+    const clock = this.#clock
     return new Promise((resolve, reject) => {
       const { host, port } = parseServerUrl(url)
       const { signal, timeoutMs } = options
       if (signal?.aborted === true) throw new VltavaError('CONNECTION_FAILED', `${url}: the caller gave up.`)
       const deadlineMs = clock.monotonicMs() + timeoutMs
-      const ws = new WebSocket(url, options.subprotocols ?? SUBPROTOCOL)
+      const ws = new this.#WebSocket(url, options.subprotocols ?? SUBPROTOCOL)
       ws.binaryType = 'arraybuffer'
       // A close event follows every error, but outside browsers an error without a listener is thrown.
       ws.onerror = () => {}

@@ -48,9 +48,9 @@ interface BackupListing {
 
 export class BackupCatalog {
   readonly #store: ObjectStore
-  readonly #cpu: Pick<ChecksumsAndCodecs, 'crc32c'>
+  readonly #cpu: ChecksumsAndCodecs
 
-  constructor(store: ObjectStore, cpu: Pick<ChecksumsAndCodecs, 'crc32c'>) {
+  constructor(store: ObjectStore, cpu: ChecksumsAndCodecs) {
     this.#store = store
     this.#cpu = cpu
   }

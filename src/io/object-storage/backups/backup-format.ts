@@ -73,7 +73,6 @@ const entrySchema = union({
 })
 
 type Entry = Infer<typeof entrySchema>
-type Checksums = Pick<ChecksumsAndCodecs, 'crc32c'>
 
 export interface BackupContents {
   /** The metadata at the cut, without `__transaction_state`. Its `remoteLog`s are not part of the backup. */
@@ -134,7 +133,7 @@ export function rangesOfBackupPartition({ range, prefix }: BackupPartition): Rem
   return prefix === null || prefix.range.manifest === range.manifest ? [range] : [range, prefix.range]
 }
 
-export function encodeBackupFile<T>(file: BackupFile<T>, value: T, cpu: Checksums): Uint8Array {
+export function encodeBackupFile<T>(file: BackupFile<T>, value: T, cpu: ChecksumsAndCodecs): Uint8Array {
   const parts = [uint32(MAGIC), uint32(FORMAT_VERSION)]
   for (const entry of file.toEntries(value)) {
     const encoded = encodeWire(entrySchema, entry)
@@ -150,7 +149,7 @@ export function encodeBackupFile<T>(file: BackupFile<T>, value: T, cpu: Checksum
 export function decodeBackupFile<T>(
   file: BackupFile<T>,
   { key, bytes }: { readonly key: string; readonly bytes: Uint8Array },
-  cpu: Checksums,
+  cpu: ChecksumsAndCodecs,
 ): T {
   const view = viewOf(bytes)
   const end = bytes.length - 4

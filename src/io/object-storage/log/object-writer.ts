@@ -239,7 +239,7 @@ function noBatchError(offset: Offset): VltavaError {
 }
 
 export interface ManifestContext extends WriteContext {
-  readonly reader: Pick<RemoteLogReader, 'manifest'>
+  readonly reader: RemoteLogReader
   /** Default: MANIFEST_FAN_OUT. */
   readonly fanOut?: number
 }

@@ -42,13 +42,6 @@ import { type IndexedObject, loadProducerState, type PartitionObjects } from './
 
 const SCAN_READ_BYTES = 1024 * 1024
 
-interface RemoteLogReaderOptions {
-  readonly environment: { readonly cpu: ChecksumsAndCodecs; readonly clock: Clock }
-  readonly cacheBytes: number
-  /** For the cache and for the results of reads. By default no buffer is used twice. */
-  readonly buffers?: ReadBuffers
-}
-
 export interface RemoteReadRequest {
   readonly offset: Offset
   /** A batch that extends beyond it is left out, or clipped if it is empty. */
@@ -78,16 +71,24 @@ interface RemoteReadStats {
 
 export class RemoteLogReader {
   readonly buffers: ReadBuffers
-  readonly #environment: RemoteLogReaderOptions['environment']
+  readonly #cpu: ChecksumsAndCodecs
+  readonly #clock: Clock
   readonly #cache: ObjectCache
   /** Recognizes consecutive reads of a partition as one *stream*, and decides how many bytes to fetch ahead of it (its window). */
   readonly #streams: ReadStreams
   readonly #counters = { hits: 0, misses: 0, fetchedBytes: 0 }
 
-  constructor({ environment, cacheBytes, buffers }: RemoteLogReaderOptions) {
-    this.buffers = buffers ?? new ReadBuffers(new TailCacheBudget(0))
-    this.#environment = environment
-    this.#cache = new ObjectCache(environment.clock, cacheBytes)
+  /** @param buffers for the cache and for the results of reads. By default no buffer is used twice. */
+  constructor(
+    cpu: ChecksumsAndCodecs,
+    clock: Clock,
+    cacheBytes: number,
+    buffers = new ReadBuffers(new TailCacheBudget(0)),
+  ) {
+    this.buffers = buffers
+    this.#cpu = cpu
+    this.#clock = clock
+    this.#cache = new ObjectCache(clock, cacheBytes)
     // Read-ahead windows get half of the cache. The other half is for chunks that reach beyond a window at either end, and for indexes and
     // manifests.
     this.#streams = new ReadStreams(cacheBytes / 2)
@@ -106,7 +107,7 @@ export class RemoteLogReader {
     const { offset, maxBytes } = request
     const cached = this.#cached(objects)
     const opened = andThen(cached.objectAt(range, offset), (entry) => cached.open(entry))
-    const stream = this.#streams.onRead(objects.directory, offset, this.#environment.clock.monotonicMs())
+    const stream = this.#streams.onRead(objects.directory, offset, this.#clock.monotonicMs())
     let atLeastOneBatch = request.atLeastOneBatch === true
     const result = andThen(opened, (object) => {
       const block = firstEndingAfter(object.index.blocks, offset)
@@ -188,11 +189,11 @@ export class RemoteLogReader {
 
   /** The state at the end of a data object; null if it was written without one. */
   producerState(objects: PartitionObjects, entry: ManifestEntry): Promise<Uint8Array | null> {
-    return loadProducerState({ objects, cpu: this.#environment.cpu }, entry)
+    return loadProducerState({ objects, cpu: this.#cpu }, entry)
   }
 
   #cached(objects: PartitionObjects): CachedObjects {
-    const context = { objects, cpu: this.#environment.cpu, buffers: this.buffers }
+    const context = { objects, cpu: this.#cpu, buffers: this.buffers }
     return new CachedObjects(context, this.#cache, this.#counters)
   }
 

@@ -13,16 +13,11 @@ const WRITE_ERROR_RETRY_MS = 1_000
 const EXIT_FLUSH_MS = 500
 const EXIT_POLL_MS = 5
 
-interface LogSinkOptions {
-  readonly fd: number
-  /** The result must end with a newline. */
-  readonly formatDroppedLinesNotice: (count: number) => string
-  /** Like `fs.writeSync`: returns the bytes written, or throws. */
-  readonly write?: (fd: number, bytes: Uint8Array) => number
-}
-
 export class LogSink {
-  readonly #options: LogSinkOptions
+  readonly #fd: number
+  /** The result must end with a newline. */
+  readonly #formatDroppedLinesNotice: (count: number) => string
+  /** Like `fs.writeSync`: returns the bytes written, or throws. */
   readonly #write: (fd: number, bytes: Uint8Array) => number
   readonly #pendingLines: Uint8Array[] = []
   #pendingBytes = 0
@@ -30,9 +25,14 @@ export class LogSink {
   #retryTimer: NodeJS.Timeout | null = null
   readonly #onExit = (): void => this.#flushAtExit()
 
-  constructor(options: LogSinkOptions) {
-    this.#options = options
-    this.#write = options.write ?? writeSync
+  constructor(
+    fd: number,
+    formatDroppedLinesNotice: (count: number) => string,
+    write: (fd: number, bytes: Uint8Array) => number = writeSync,
+  ) {
+    this.#fd = fd
+    this.#formatDroppedLinesNotice = formatDroppedLinesNotice
+    this.#write = write
   }
 
   write(line: string): void {
@@ -72,11 +72,11 @@ export class LogSink {
     try {
       while (this.#pendingLines.length > 0 || this.#droppedLines > 0) {
         if (this.#pendingLines.length === 0) {
-          this.#add(Buffer.from(this.#options.formatDroppedLinesNotice(this.#droppedLines)))
+          this.#add(Buffer.from(this.#formatDroppedLinesNotice(this.#droppedLines)))
           this.#droppedLines = 0
         }
         const line = this.#pendingLines[0]!
-        const written = this.#write(this.#options.fd, line)
+        const written = this.#write(this.#fd, line)
         this.#pendingBytes -= written
         // Keep the rest of a partly written line at the head of the queue, so that lines do not interleave.
         if (written < line.length) this.#pendingLines[0] = line.subarray(written)

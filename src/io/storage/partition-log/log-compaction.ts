@@ -430,12 +430,12 @@ export class LogCompaction {
     const { compactionState, producers } = this.#context
     const scan = this.#createScanContext(run)
     const { deleteRetentionMs, segmentBytes } = this.#context.settings
-    const keys = new KeyMap({
-      maxBytes: run.keyMapBytes,
-      // Bound the number of keys by the number of offsets; the byte size is no bound, because of compression.
-      keysMax: plan.dirtySegments.reduce((sum, { baseOffset, endOffset }) => sum + endOffset - baseOffset, 0),
-      seed: run.seed,
-    })
+    // Bound the number of keys by the number of offsets; the byte size is no bound, because of compression.
+    const keys = new KeyMap(
+      run.keyMapBytes,
+      plan.dirtySegments.reduce((sum, { baseOffset, endOffset }) => sum + endOffset - baseOffset, 0),
+      run.seed,
+    )
     const keyMapEndOffset = await buildKeyOffsetMap(keys, {
       segments: plan.dirtySegments,
       cleanedBelow: compactionState.cleanedBelow,
@@ -443,7 +443,7 @@ export class LogCompaction {
       scan,
     })
     const { removableBelow } = plan
-    const filter = new CompactionRecordFilter({ keys, keyMapEndOffset, removableBelow })
+    const filter = new CompactionRecordFilter(keys, keyMapEndOffset, removableBelow)
     const mapped = plan.segments.filter(({ baseOffset }) => baseOffset < keyMapEndOffset)
     const last = mapped.at(-1)
     if (last === undefined) return null

@@ -24,22 +24,21 @@ interface ScrubbedLog extends TopicPartition {
   readonly health: LogCorruptionTracker
 }
 
-interface LogScrubOptions {
-  readonly clock: Clock
-  readonly log: Log
-  readonly settings: LogScrubSettings
-  readonly logs: () => Iterable<ScrubbedLog>
-}
-
 export class LogScrub {
-  readonly #options: LogScrubOptions
+  readonly #clock: Clock
+  readonly #log: Log
+  readonly #settings: LogScrubSettings
+  readonly #logs: () => Iterable<ScrubbedLog>
   readonly #sleeper: InterruptibleSleep
   readonly #unreadableLogs = new Map<ScrubbedLog, unknown>()
   #completedPassCount = 0
 
-  constructor(options: LogScrubOptions) {
-    this.#options = options
-    this.#sleeper = new InterruptibleSleep(options.clock)
+  constructor(clock: Clock, log: Log, settings: LogScrubSettings, logs: () => Iterable<ScrubbedLog>) {
+    this.#clock = clock
+    this.#log = log
+    this.#settings = settings
+    this.#logs = logs
+    this.#sleeper = new InterruptibleSleep(clock)
   }
 
   get completedPassCount(): number {
@@ -49,20 +48,21 @@ export class LogScrub {
   /** The logs whose last scrub failed with an error, which says nothing about their records. */
   get unreadableLogs(): ReadonlyMap<TopicPartition, unknown> {
     if (this.#unreadableLogs.size > 0) {
-      const open = new Set(this.#options.logs())
+      const open = new Set(this.#logs())
       for (const log of this.#unreadableLogs.keys()) if (!open.has(log)) this.#unreadableLogs.delete(log)
     }
     return this.#unreadableLogs
   }
 
   async run(): Promise<void> {
-    const { clock, settings } = this.#options
-    if (settings.intervalMs === 0) return
-    await this.#sleeper.sleep(Math.min(FIRST_PASS_DELAY_MS, settings.intervalMs))
+    const clock = this.#clock
+    const { intervalMs } = this.#settings
+    if (intervalMs === 0) return
+    await this.#sleeper.sleep(Math.min(FIRST_PASS_DELAY_MS, intervalMs))
     while (!this.#sleeper.isStopped) {
       const startMs = clock.monotonicMs()
       await this.#scrubAllLogs()
-      const leftMs = (): number => startMs + settings.intervalMs - clock.monotonicMs()
+      const leftMs = (): number => startMs + intervalMs - clock.monotonicMs()
       while (this.unreadableLogs.size > 0 && leftMs() > UNREADABLE_RETRY_MS && !this.#sleeper.isStopped) {
         await this.#sleeper.sleep(UNREADABLE_RETRY_MS)
         for (const scrubbed of [...this.#unreadableLogs.keys()])
@@ -77,17 +77,16 @@ export class LogScrub {
   }
 
   async #scrubAllLogs(): Promise<void> {
-    const { log, logs } = this.#options
     let bytes = 0
     let damagedLogs = 0
-    for (const scrubbed of [...logs()]) {
+    for (const scrubbed of [...this.#logs()]) {
       if (this.#sleeper.isStopped) return
       bytes += await this.#scrub(scrubbed)
       if (scrubbed.health.corruptRanges.length > 0) damagedLogs++
     }
     if (this.#sleeper.isStopped) return
     this.#completedPassCount++
-    log.info('scrub-passed', { bytes, damagedLogs })
+    this.#log.info('scrub-passed', { bytes, damagedLogs })
   }
 
   /** Returns the bytes that it read. */
@@ -100,7 +99,7 @@ export class LogScrub {
       })
       this.#unreadableLogs.delete(scrubbed)
     } catch (error) {
-      this.#options.log.warn('scrub-failed', {
+      this.#log.warn('scrub-failed', {
         topicId: scrubbed.topicId,
         partition: scrubbed.partition,
         error,
@@ -111,7 +110,7 @@ export class LogScrub {
   }
 
   async #throttle(bytes: number): Promise<void> {
-    const pauseMs = (1_000 * bytes) / this.#options.settings.bytesPerSecond
+    const pauseMs = (1_000 * bytes) / this.#settings.bytesPerSecond
     if (pauseMs > 0) await this.#sleeper.sleep(pauseMs)
   }
 }

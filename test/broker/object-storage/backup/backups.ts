@@ -124,10 +124,7 @@ export async function backedUpRecords(stage: Stage, topic: string, backupId?: st
     store,
     directory: partitionDirectory(manifest.clusterId, topicId, 0),
   })
-  const reader = new RemoteLogReader({
-    environment: { cpu, clock: new ManualClock() },
-    cacheBytes: 2 ** 26,
-  })
+  const reader = new RemoteLogReader(cpu, new ManualClock(), 2 ** 26)
   const transactions = new TransactionScan(() => {})
   const records: RecordView[] = []
   for await (const { batches, aborted } of reader.scan(objects, range)) {

@@ -50,7 +50,7 @@ async function setUp(cacheBytes = 2 ** 20) {
     process: { fail: expect.unreachable },
   }
   const objects = new PartitionObjects({ store, directory: DIRECTORY })
-  const reader = new RemoteLogReader({ environment, cacheBytes })
+  const reader = new RemoteLogReader(environment.cpu, environment.clock, cacheBytes)
   const context = { objects, reader, environment, tag: { leaderEpoch: 0, version: 1 } }
   const source = {
     baseOffset: 0,

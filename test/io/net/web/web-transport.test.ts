@@ -55,7 +55,7 @@ describe('web transport', () => {
   beforeEach(() => {
     made = []
     clock = new ManualClock()
-    transport = new WebTransport({ clock, WebSocket: FakeWebSocket })
+    transport = new WebTransport(clock, FakeWebSocket)
   })
 
   const connect = async (): Promise<{ ws: FakeWebSocket; channel: Channel }> => {

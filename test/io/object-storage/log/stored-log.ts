@@ -52,7 +52,7 @@ export class StoredLog {
   readonly batches: Uint8Array[] = []
   readonly aborted: AbortedTransaction[] = []
   objects = new PartitionObjects({ store: this.store, directory: DIRECTORY })
-  reader = new RemoteLogReader({ environment: this.environment, cacheBytes: 64 * MIB, buffers: this.buffers })
+  reader = new RemoteLogReader(this.environment.cpu, this.environment.clock, 64 * MIB, this.buffers)
   range: RemoteRange = emptyRange(0)
   tag: WriterTag = { leaderEpoch: 0, version: 1 }
   fanOut = 3
@@ -107,7 +107,7 @@ export class StoredLog {
 
   /** Starts again with an empty cache, and counts the GETs from here. */
   resetReader(cacheBytes = 64 * MIB): void {
-    this.reader = new RemoteLogReader({ environment: this.environment, cacheBytes, buffers: this.buffers })
+    this.reader = new RemoteLogReader(this.environment.cpu, this.environment.clock, cacheBytes, this.buffers)
     this.bucket.requests.get = 0
   }
 

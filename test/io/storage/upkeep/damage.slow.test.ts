@@ -546,7 +546,7 @@ describe('the scrub of a directory', () => {
     const { log } = await openTestLog(disk, OPTIONS)
     const clock = new ManualClock()
     const settings = { intervalMs: 10_000, bytesPerSecond: 1_000 }
-    const scrub = new LogScrub({ clock, log: silentLog, settings, logs: () => [log] })
+    const scrub = new LogScrub(clock, silentLog, settings, () => [log])
     const running = scrub.run()
     const settle = async (): Promise<void> => {
       for (let i = 0; i < 200; i++) await Promise.resolve()
@@ -573,7 +573,7 @@ describe('the scrub of a directory', () => {
 
   it('STO-10: an interval of 0 -> no scrub', async () => {
     const settings = { intervalMs: 0, bytesPerSecond: 1_000 }
-    await new LogScrub({ clock: new ManualClock(), log: silentLog, settings, logs: () => [] }).run()
+    await new LogScrub(new ManualClock(), silentLog, settings, () => []).run()
   })
 })
 

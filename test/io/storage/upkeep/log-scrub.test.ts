@@ -9,7 +9,7 @@ it('the scrub: a log cannot be read -> it is listed until a retry succeeds, long
   const { log } = await openTestLog(memoryDisk())
   const clock = new ManualClock()
   const settings = { intervalMs: 3_600_000, bytesPerSecond: 1_000 }
-  const scrub = new LogScrub({ clock, log: silentLog, settings, logs: () => [log] })
+  const scrub = new LogScrub(clock, silentLog, settings, () => [log])
   let failures = 2
   log.health.scrub = () => (failures-- > 0 ? Promise.reject(new Error('EIO')) : Promise.resolve())
   const running = scrub.run()

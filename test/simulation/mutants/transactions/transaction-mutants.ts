@@ -52,8 +52,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     item: 'TX-20',
     edit: {
       file: 'src/core/log/compaction.ts',
-      text: 'if (offset < removableBelow) return false',
-      replacement: 'if (offset < keyMapEndOffset) return false',
+      text: 'if (offset < this.#removableBelow) return false',
+      replacement: 'if (offset < this.#keyMapEndOffset) return false',
     },
     killer: { kind: 'simulation', expected: /TX-20|HANGING|ABORTED-READ|ATOMICITY/ },
   },
