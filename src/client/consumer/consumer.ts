@@ -391,7 +391,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       nextIfReady,
       next: () => this.#pollUntilAvailable(poll),
       onEnd: () => {
-        this.#recordDelivery.returnBatchToBuffer()
+        this.#recordDelivery.endBatch()
         this.#isReading = false
       },
     })

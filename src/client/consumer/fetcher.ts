@@ -1,5 +1,6 @@
 // Fetches the records of one consumer into its buffer, with one fetch session per broker for all of its topics. Each run of the loop plans
-// every topic (topic-fetch.ts), merges the plans by broker, and sends the fetches that the buffer has space for.
+// every topic (topic-fetch.ts), merges the plans by broker, and sends the fetches that the buffer has space for. After a response,
+// `onProgress` wakes whoever reads the buffer. The top of typed/workers/worker.ts follows a record from here to its handler.
 //
 // The buffer's limit is `maxBufferedBytes`. A fetch in flight *reserves* its byte limit there. Its response can still be larger, because a
 // broker returns the first batch whatever its size. A fetch can also grant the broker a *window*: bytes that the broker may *push* as
@@ -431,7 +432,7 @@ export class Fetcher {
         ? session.pollBackoff.afterResponse(partitions, payload, maxWaitMs, nowMs - sentAtMs)
         : 0,
     )
-    this.#deliver(session, matched, response, pauseMs > 0 ? nowMs + pauseMs : null)
+    this.#bufferResponse(session, matched, response, pauseMs > 0 ? nowMs + pauseMs : null)
     response.pushes?.listen((push) => this.#handlePush(inFlight, push))
   }
 
@@ -441,7 +442,8 @@ export class Fetcher {
     if (this.#loop === null) return
     const matched = this.#match(inFlight, push) ?? []
     session.isIdle = false
-    if (this.#hasSpaceForPush(session, push.payload.length)) this.#deliver(session, matched, push, null)
+    if (this.#hasSpaceForPush(session, push.payload.length))
+      this.#bufferResponse(session, matched, push, null)
     else
       for (const one of matched)
         if (one !== null && isRequestStillValid(one.fetchState)) one.fetchState.state.fetch.endRequest()
@@ -462,7 +464,7 @@ export class Fetcher {
     return bytes
   }
 
-  #deliver(
+  #bufferResponse(
     session: FetchSessionHandler,
     matched: MatchedRequests,
     { body, payload }: FetchResponse,

@@ -139,14 +139,14 @@ export class RecordDelivery {
     }
   }
 
-  returnBatchToBuffer(): void {
+  endBatch(): void {
     if (this.#currentBatch === null) return
     const { topic, dequeued } = this.#currentBatch
     this.#currentBatch = null
     // Wake the fetcher if memory was freed. With `causal`, it fetches a partition only once that has no buffered records, so wake it then
     // too.
     const isDrained = this.#causalOrder !== null && !dequeued.state.position.hasBufferedRecords
-    if (topic.subscription.returnBatchToBuffer(dequeued) || isDrained) this.#fetcher.wake()
+    if (topic.subscription.endBatch(dequeued) || isDrained) this.#fetcher.wake()
   }
 
   forgetCausalState(state: PartitionState): void {
@@ -154,7 +154,7 @@ export class RecordDelivery {
   }
 
   close(): void {
-    this.returnBatchToBuffer()
+    this.endBatch()
     this.#causalOrder?.close()
   }
 
@@ -185,7 +185,7 @@ export class RecordDelivery {
     const { topic, dequeued } = this.#currentBatch
     const bytes = dequeued.state.batches[0]?.bytes
     if (bytes === undefined || bytes.length > freeBytes || recordsCountOf(bytes, 0) > freeRecords) return null
-    this.returnBatchToBuffer()
+    this.endBatch()
     return this.#beginBatch(topic, topic.subscription.takeFrom(dequeued.state))
   }
 
@@ -197,7 +197,7 @@ export class RecordDelivery {
 
   #nextBatch(accepts?: PartitionFilter): CurrentBatch | null {
     const previous = this.#currentBatch?.dequeued.batch.responseBuffer
-    this.returnBatchToBuffer()
+    this.endBatch()
     // Let the previous batch's receive buffer be reused. Only here is the application known to be done with that batch: after a seek, a
     // close or a `break` it may still use it.
     previous?.recycleIfReleased()
@@ -229,7 +229,7 @@ export class RecordDelivery {
       if (causal !== null && (taken === null || hasUnblocked)) this.#fetcher.wake()
       if (taken === null || !taken.batch.isControlOrEmpty || isEmptyBatchAtEnd(taken)) return taken
       subscription.advance(taken, taken.batch.nextOffset)
-      if (subscription.returnBatchToBuffer(taken)) this.#fetcher.wake()
+      if (subscription.endBatch(taken)) this.#fetcher.wake()
     }
   }
 
@@ -278,7 +278,7 @@ export class RecordDelivery {
     if (!(thrown instanceof VltavaError)) throw thrown
     const { state } = dequeued
     this.#currentBatch = null
-    subscription.returnBatchToBuffer(dequeued)
+    subscription.endBatch(dequeued)
     subscription.seek(state, state.position)
     subscription.fail(state, withPartitionContext(name, state, thrown))
     this.#fetcher.wake()

@@ -140,7 +140,7 @@ export class SubscriptionState {
     return { state, batch, positionRevision: state.position.revision }
   }
 
-  /** Counts the decompressed size of the batch being delivered in `bufferedBytes`, until `returnBatchToBuffer`. */
+  /** Counts the decompressed size of the batch being delivered in `bufferedBytes`, until `endBatch`. */
   retainDecompressed(bytes: number): void {
     this.#decompressedBytes = bytes
   }
@@ -158,7 +158,7 @@ export class SubscriptionState {
   }
 
   /** Ends the delivery of a batch; its undelivered records go to the front of the queue. Returns whether memory was freed. */
-  returnBatchToBuffer({ state, batch, positionRevision }: DequeuedBatch): boolean {
+  endBatch({ state, batch, positionRevision }: DequeuedBatch): boolean {
     const { position } = state
     const wasDecompressed = this.#decompressedBytes > 0
     this.#decompressedBytes = 0

@@ -160,7 +160,7 @@ export class Assignment {
   /** Rewinds each partition to its oldest unfinished record, so that the next reading loop starts there. */
   endReading(): void {
     this.#fetcher.readAheadMemory = null
-    this.#recordDelivery.returnBatchToBuffer()
+    this.#recordDelivery.endBatch()
     for (const owned of this.partitions()) {
       if (owned.oldestUnfinished !== null) this.#seekTo(owned, owned.processedPosition!, 0)
       if (owned.isThrottled) this.setThrottled(owned, false)

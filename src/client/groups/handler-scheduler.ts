@@ -177,7 +177,7 @@ export class HandlerScheduler {
   }
 
   /**
-   * Calls the user's handler for the task's record. Returns true if the handler has processed it synchronously. Otherwise
+   * Calls the handler for the task's record. Returns true if the handler has processed it synchronously. Otherwise
    * `#onAsyncOutcome` is called, always asynchronously.
    */
   #invoke(task: HandlerTask): boolean {

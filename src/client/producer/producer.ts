@@ -328,6 +328,7 @@ export class Producer {
   /** @returns false if the buffer is full. Errors are passed to `onSettled` asynchronously. */
   #append(record: ProducerRecord, onSettled: OnSettled, onAwaitingMetadata?: OnAwaitingMetadata): boolean {
     try {
+      // The sender runs in a microtask, and so after this append.
       this.#sender.loop.wake()
       if (!this.#appender.append(record, onSettled, onAwaitingMetadata)) return false
     } catch (thrown) {

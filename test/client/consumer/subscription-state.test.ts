@@ -140,15 +140,12 @@ describe('subscription state', () => {
     expect(subscription.bufferedBytes).toBe(first.sizeBytes + second.sizeBytes)
     const [a, b, c] = Array.from({ length: 3 }, () => subscription.take()!)
     for (const taken of [a!, b!, c!]) subscription.advance(taken, taken.batch.nextOffset)
-    expect([subscription.returnBatchToBuffer(b!), subscription.bufferedBytes]).toEqual([
+    expect([subscription.endBatch(b!), subscription.bufferedBytes]).toEqual([
       false,
       first.sizeBytes + second.sizeBytes,
     ])
-    expect([subscription.returnBatchToBuffer(a!), subscription.bufferedBytes]).toEqual([
-      true,
-      second.sizeBytes,
-    ])
-    expect([subscription.returnBatchToBuffer(c!), subscription.bufferedBytes]).toEqual([true, 0])
+    expect([subscription.endBatch(a!), subscription.bufferedBytes]).toEqual([true, second.sizeBytes])
+    expect([subscription.endBatch(c!), subscription.bufferedBytes]).toEqual([true, 0])
   })
 
   it('paused partitions: passed over, kept, and next in line again', () => {
@@ -161,14 +158,14 @@ describe('subscription state', () => {
     expect(subscription.take()?.state.partition).toBe(0)
   })
 
-  it('returnBatchToBuffer: the rest of a batch is the next to be handed out', () => {
+  it('endBatch: the rest of a batch is the next to be handed out', () => {
     const subscription = reading({ 0: 0, 1: 0 })
     const state = subscription.partition(0)!
     deliver(subscription, state, [3, 1])
     deliver(subscription, subscription.partition(1)!, [1])
     const taken = subscription.take()!
     subscription.advance(taken, 2)
-    subscription.returnBatchToBuffer(taken)
+    subscription.endBatch(taken)
     const order = Array.from({ length: 3 }, () => subscription.take()!)
     expect(order.map(({ state: of, batch }) => [of.partition, batch.firstOffset])).toEqual([
       [1, 0],
@@ -187,11 +184,11 @@ describe('subscription state', () => {
     expect(() => subscription.advance(taken, 2)).toThrowError(/handed out once/)
     subscription.seek(state, { offset: 1, leaderEpoch: 0 })
     expect(() => subscription.advance(taken, 4)).toThrowError(/a seek made void/)
-    expect([
-      subscription.returnBatchToBuffer(taken),
-      subscription.bufferedBytes,
-      state.position.offset,
-    ]).toEqual([true, 0, 1])
+    expect([subscription.endBatch(taken), subscription.bufferedBytes, state.position.offset]).toEqual([
+      true,
+      0,
+      1,
+    ])
   })
 
   it('seek: drops what is buffered, forgives a failure, and makes what is under way void', () => {
@@ -220,7 +217,7 @@ describe('subscription state', () => {
     )
     const taken = subscription.take()!
     subscription.advance(taken, 1)
-    subscription.returnBatchToBuffer(taken)
+    subscription.endBatch(taken)
     subscription.requestOffsetReset(state, 'end')
     expect([state.phase, state.position.pendingStartPosition]).toEqual(['locating', 'end'])
     subscription.setStartOffset(state, 40)
@@ -236,7 +233,7 @@ describe('subscription state', () => {
     expect(subscription.takeFailure()).toBeNull()
     const taken = subscription.take()!
     subscription.advance(taken, 1)
-    subscription.returnBatchToBuffer(taken)
+    subscription.endBatch(taken)
     expect([subscription.takeFailure()?.message, subscription.takeFailure()]).toEqual(['first', null])
     subscription.fail(b, new VltavaError('CORRUPT_MESSAGE', 'second'))
     expect(subscription.takeFailure()?.message).toBe('second')
@@ -292,7 +289,7 @@ describe('subscription state', () => {
             expect(taken.batch.firstOffset).toBe(expected.get(partition))
             subscription.advance(taken, end)
             expected.set(partition, end)
-            subscription.returnBatchToBuffer(taken)
+            subscription.endBatch(taken)
           }
           for (const [partition, offset] of expected) {
             expect(subscription.partition(partition)!.position.offset).toBe(offset)
@@ -301,7 +298,7 @@ describe('subscription state', () => {
         for (const state of subscription.partitions()) state.isPaused = false
         for (let taken = subscription.take(); taken !== null; taken = subscription.take()) {
           subscription.advance(taken, taken.batch.nextOffset)
-          subscription.returnBatchToBuffer(taken)
+          subscription.endBatch(taken)
         }
         expect(subscription.bufferedBytes).toBe(0)
         for (const { position } of subscription.partitions())
@@ -329,7 +326,7 @@ describe('partitions that are added', () => {
     for (let next = subscription.take(); next !== null; next = subscription.take()) {
       taken.push([next.state.partition, next.batch.firstOffset])
       subscription.advance(next, next.batch.nextOffset)
-      subscription.returnBatchToBuffer(next)
+      subscription.endBatch(next)
     }
     expect(taken).toEqual([
       [0, 5],

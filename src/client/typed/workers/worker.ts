@@ -2,7 +2,8 @@
 // with the typed handler.
 //
 // A record takes this way:
-// 1. consumer/fetcher.ts fetches its batch, and consumer/record-delivery.ts reads the record from it.
+// 1. consumer/fetcher.ts fetches its batch into the buffer. That wakes the loop of groups/handler-scheduler.ts, for which
+//    consumer/record-delivery.ts reads the record from the batch.
 // 2. groups/assignment.ts notes it as unfinished, and groups/handler-task-queue.ts keeps it until it may start.
 // 3. groups/handler-scheduler.ts starts an attempt, for which worker-handler.ts or batch-handler.ts decodes it and calls the handler.
 // 4. The scheduler retries a failed attempt. After a success, groups/offset-committer.ts commits the offset.
