@@ -1,5 +1,5 @@
 // The current state of a cluster, as far as the caller's ACLs let it be seen. `vltava apply` compares it with a file, and `vltava export`
-// writes it to one.
+// writes it to one. An observer is an asynchronous replica, which never joins the ISR. The replication factor does not count observers.
 
 import { plural } from '../../base/display.ts'
 import type { Admin } from '../../client/admin/admin.ts'

@@ -3,7 +3,8 @@
 // defaults would do to the existing topics. Permissions and limits are checked here, so that a file that cannot be applied is refused
 // before anything changes.
 //
-// To prune is to delete what the file does not list, which happens only on request. Otherwise the plan lists it as an extra.
+// To prune is to delete what the file does not list, which happens only on request. Otherwise the plan lists it as an extra. An observer is
+// an asynchronous replica, which never joins the ISR.
 import { formatCount, operand, plural } from '../../base/display.ts'
 import { recordLossWarnings, withOldDefault } from '../../client/admin/retention/config-changes.ts'
 import {
@@ -285,17 +286,21 @@ class TopicPlanner {
     })
   }
 
-  /** Refuses the file and returns false if it asks for another number of observers, which apply does not change. */
+  /**
+   * Refuses the file and returns false if it asks for another number of observers, which apply does not change. The partitions of a topic
+   * can differ in their replica counts, and it is enough that some have the counts of the file.
+   */
   #checkObservers(topic: DesiredTopic, found: ActualTopic): boolean {
     const { name, replicationFactor, observers } = topic
     const { replicaCounts } = found
-    const stays = this.#newReplicationFactor(topic, found) === null
-    const matching = replicaCounts.filter(
-      (counts) =>
-        !stays || (replicationFactor?.value ?? counts.replicationFactor) === counts.replicationFactor,
-    )
-    if (matching.some((counts) => (observers?.value ?? counts.observers) === counts.observers)) {
-      if (stays && replicaCounts.length > 1 && (replicationFactor ?? observers) !== null)
+    const keepsFactor = this.#newReplicationFactor(topic, found) === null
+    const candidates =
+      keepsFactor && replicationFactor !== null
+        ? replicaCounts.filter((counts) => counts.replicationFactor === replicationFactor.value)
+        : replicaCounts
+    if (candidates.some((counts) => observers === null || counts.observers === observers.value)) {
+      const givesCounts = replicationFactor !== null || observers !== null
+      if (keepsFactor && replicaCounts.length > 1 && givesCounts)
         this.#plan.warnings.push(
           `Only some partitions of ${name} have the replicas that the file says; see vltava topic describe ${operand(name)}.`,
         )
@@ -303,13 +308,13 @@ class TopicPlanner {
     }
     this.refuse(
       observers!.line,
-      `Topic ${name} has ${describeReplicaCounts(replicaCounts[0])}, and apply does not change observers. Write what it has, or change it first with vltava partition reassign, promote or demote.${this.#doubt()}`,
+      `Topic ${name} has ${describeReplicaCounts(replicaCounts[0])}, and apply does not change observers. Write what it has, or change it first with vltava partition reassign, promote or demote.${this.#reassignmentCaveat()}`,
     )
     return false
   }
 
   /** An addition to a refusal, for a caller who may not list reassignments and may therefore see too many observers. */
-  #doubt(): string {
+  #reassignmentCaveat(): string {
     return this.#actual.permissions.cluster.includes('describe')
       ? ''
       : ' If it is being reassigned, try again later: without "describe" on the cluster, its old and new replicas both count.'
@@ -401,8 +406,8 @@ export function checkNewDefaults(plan: Plan, actual: ActualState): void {
     const warnings = recordLossWarnings(before.configs, between)
     if (warnings.length === 0) continue
     const final = resolveNew({ name, overrides: withChanges(overrides, topicChanges.get(name) ?? []) })
-    if (recordLossWarnings(final, between).some((warning) => warnings.includes(warning)))
-      endangered.push(name)
+    const losesWhatFileKeeps = recordLossWarnings(final, between).some((one) => warnings.includes(one))
+    if (losesWhatFileKeeps) endangered.push(name)
     losing.push(name)
     for (const warning of warnings) {
       const topics = topicsByWarning.get(warning) ?? []

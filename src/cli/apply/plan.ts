@@ -50,6 +50,7 @@ export const SECTION_BY_PRUNE_KIND: Readonly<Record<PruneKind, Section>> = {
   'broker-settings': 'brokerSettings',
 }
 
+/** For a section of the file: a permission on the cluster, and the changes that need it. */
 const CLUSTER_PERMISSIONS: readonly (readonly [Section, AclOperation, readonly Change['action'][]])[] = [
   ['brokerSettings', 'alter-configs', ['alter-broker-settings']],
   ['topics', 'alter', ['alter-replication-factor']],
@@ -263,8 +264,8 @@ function planAcls(
     for (const acl of unlisted) plan.extras.push({ kind: 'acls', acl })
     return
   }
-  const removalStep = (acl: Acl): number =>
-    isAllow(acl) ? Number(isCallers(acl) && affectsClusterAlter(acl)) : 2
+  const mayLockOut = (acl: Acl): boolean => isAllow(acl) && isCallers(acl) && affectsClusterAlter(acl)
+  const removalStep = (acl: Acl): number => (isAllow(acl) ? Number(mayLockOut(acl)) : 2)
   for (const acl of unlisted.toSorted((a, b) => removalStep(a) - removalStep(b))) {
     const warnings = isAllow(acl)
       ? isCallers(acl)
@@ -275,7 +276,7 @@ function planAcls(
       action: 'remove-acl',
       acl,
       warnings,
-      ...(removalStep(acl) === 1 && { mayLockOut: true }),
+      ...(mayLockOut(acl) && { mayLockOut: true }),
     })
   }
 }

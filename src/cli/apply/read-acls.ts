@@ -1,5 +1,6 @@
 // Reads the section `acls` of an apply file. Each entry is like one `vltava acl add`: it stands for an ACL for each combination of its
-// principals, hosts, resources and operations. A role, such as `producer`, stands for the operations that such a client needs.
+// principals, hosts, resources and operations. A role, such as `producer`, stands for the operations that such a client needs. A `worker`
+// is a consumer that also uses the dead-letter and retry topics of its group.
 
 import { formatCount } from '../../base/display.ts'
 import {
