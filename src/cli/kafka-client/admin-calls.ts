@@ -1,5 +1,6 @@
 // The calls of Kafka's admin client that `vltava migrate` needs: for topics and their configs, for groups and their offsets, and for ACLs,
-// users and quotas.
+// users and quotas. In `cluster.send(broker, [api, min, max], request)`, a null broker means any, and the numbers are the range of API
+// versions that the request fits.
 
 import { groupBy } from '../../base/collections.ts'
 import { describeConfigsApi, incrementalAlterConfigsApi } from '../../formats/kafka-wire/apis/configs.ts'

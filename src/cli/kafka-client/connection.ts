@@ -52,7 +52,8 @@ export class KafkaConnection {
         this.#responsesCount++
         this.#pending.shift()?.resolve(frame)
       },
-      onBadSize: (): void => this.#fail(`does not speak Kafka's protocol. ${this.#protocolHint()}`, false),
+      onBadSize: (): void =>
+        this.#fail(`does not speak Kafka's protocol. ${this.#protocolHint()}`, { retriable: false }),
     }
     this.#socket.setNoDelay(true)
     this.#socket.on('data', (bytes: Buffer) => splitter.push(bytes, receiver))
@@ -85,7 +86,7 @@ export class KafkaConnection {
   }
 
   close(): void {
-    this.#fail('is no longer connected.', false)
+    this.#fail('is no longer connected.', { retriable: false })
   }
 
   async #exchange<Api extends KafkaApi>(
@@ -109,9 +110,9 @@ export class KafkaConnection {
     try {
       const decoded = decodeResponse(api, version, bytes, MIGRATE_RESPONSE_ELEMENTS_MAX)
       if (decoded.correlationId === correlationId) return decoded.response
-      this.#fail('responded to another request.', false)
+      this.#fail('responded to another request.', { retriable: false })
     } catch (error) {
-      this.#fail(`sent a malformed response: ${(error as Error).message}`, false)
+      this.#fail(`sent a malformed response: ${(error as Error).message}`, { retriable: false })
     }
     throw this.#failure!
   }
@@ -119,10 +120,10 @@ export class KafkaConnection {
   #onError({ code = '', message }: DialError): void {
     const { ca, cert } = this.#endpoint.names
     if (isUntrustedCertificate(code))
-      this.#fail(`has a certificate from an unknown CA. Give the CA with ${ca}.`, false)
+      this.#fail(`has a certificate from an unknown CA. Give the CA with ${ca}.`, { retriable: false })
     else if (/alert (certificate required|bad certificate|unknown ca|certificate unknown)/.test(message))
-      this.#fail(`needs a client certificate that it trusts. Give one with ${cert}.`, false)
-    else if (/CERT/.test(code)) this.#fail(`has an invalid certificate: ${message}.`, false)
+      this.#fail(`needs a client certificate that it trusts. Give one with ${cert}.`, { retriable: false })
+    else if (/CERT/.test(code)) this.#fail(`has an invalid certificate: ${message}.`, { retriable: false })
     else if (/^(ECONNRESET|ECONNABORTED|EPIPE|EPROTO|ERR_SSL)/.test(code))
       this.#fail(`broke off the connection (${code}). ${this.#protocolHint()}`)
     else this.#fail(`cannot be reached (${code || message}).`)
@@ -140,7 +141,7 @@ export class KafkaConnection {
       : ''
   }
 
-  #fail(problem: string, retriable = true): void {
+  #fail(problem: string, { retriable = true } = {}): void {
     this.#failure ??= new VltavaError('BOOTSTRAP_UNREACHABLE', `${this.peer} ${problem}`.trim(), {
       retriable,
     })

@@ -34,7 +34,10 @@ interface ClusterTimeouts extends Timeouts {
 const TIMEOUTS: ClusterTimeouts = { connectMs: 10_000, requestMs: 60_000, retryMs: 30_000 }
 const BACKOFF_MIN_MS = 50
 const BACKOFF_MAX_MS = 2_000
-/** Retriable in Kafka's protocol, unlike in Vltava's: UNKNOWN_TOPIC_OR_PARTITION, and six codes that Vltava lacks. */
+/**
+ * Codes that are retried whatever Vltava's own table says: UNKNOWN_TOPIC_OR_PARTITION, BROKER_NOT_AVAILABLE, REPLICA_NOT_AVAILABLE,
+ * NETWORK_EXCEPTION, LISTENER_NOT_FOUND, UNSTABLE_OFFSET_COMMIT and THROTTLING_QUOTA_EXCEEDED.
+ */
 const ALSO_RETRIABLE: ReadonlySet<number> = new Set([3, 8, 9, 13, 72, 88, 89])
 
 export class KafkaCluster {

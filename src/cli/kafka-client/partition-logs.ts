@@ -1,4 +1,5 @@
 // Lists offsets, and reads and appends records, over Kafka's protocol, for `vltava migrate`. Every request goes to the partition's leader.
+// In `[api, min, max]`, the numbers are the range of API versions that a request fits.
 
 import { groupBy } from '../../base/collections.ts'
 import { type ChecksumsAndCodecs, isCodecError } from '../../base/cpu.ts'

@@ -1,3 +1,4 @@
+// SASL for the small Kafka client of `vltava migrate`. In `[api, min, max]`, the numbers are the range of API versions that a request fits.
 import { randomUUID } from 'node:crypto'
 import { ScramClient } from '../../client/common/scram-client.ts'
 import { buildClientFirst, buildOAuthBearerMessage } from '../../core/security/sasl-messages.ts'

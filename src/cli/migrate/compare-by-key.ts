@@ -47,13 +47,18 @@ export async function compareByKey(
     const source = await readLatest(pair, 'source', shard, keysMax, totals)
     const target =
       typeof source === 'number' ? source : await readLatest(pair, 'target', shard, keysMax, totals)
-    if (typeof target === 'number') {
-      const { modulus, remainder } = shard
-      for (let i = 0; i < target; i++)
-        shards.push({ modulus: modulus * target, remainder: remainder + i * modulus })
-    } else totals.add(source as LatestByKey, target)
+    if (typeof target === 'number') shards.push(...splitShard(shard, target))
+    else totals.add(source as LatestByKey, target)
   }
   return totals.result()
+}
+
+/** For example, the shard "1 modulo 2" splits into 1, 3 and 5 modulo 6. */
+function splitShard({ modulus, remainder }: Shard, parts: number): Shard[] {
+  return Array.from({ length: parts }, (_, i) => ({
+    modulus: modulus * parts,
+    remainder: remainder + i * modulus,
+  }))
 }
 
 const SPLIT_PARTS_MAX = 16
@@ -116,6 +121,10 @@ class KeyTotals {
         waiting.set(digest, [...(waiting.get(digest) ?? []), this.#upcoming.pop()!])
   }
 
+  /**
+   * Compares the keys of one shard. A tombstone counts as an absent key. A group must resume no later than the copy of any key's latest
+   * record that it has not read.
+   */
   add(source: LatestByKey, target: LatestByKey): void {
     const tally = this.#tally
     for (const [key, record] of source) {

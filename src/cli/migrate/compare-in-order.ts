@@ -73,9 +73,9 @@ export async function compareInOrder(
   const first = await (isSourceOlder ? fromTargetStart() : fromStart())
   if (first.status === 'equal' || (first.status === 'behind' && first.matched > 0)) return first
   const second = await (isSourceOlder ? fromStart() : fromTargetStart())
-  return second.status === 'equal' || (first.matched === 0 && (second.matched > 0 || isSourceOlder))
-    ? second
-    : first
+  const isSecondBetter =
+    second.status === 'equal' || (first.matched === 0 && (second.matched > 0 || isSourceOlder))
+  return isSecondBetter ? second : first
 }
 
 /** Continues the previous comparison from a checkpoint before all untranslated offsets. Resolves to null if there is no such checkpoint. */
@@ -172,6 +172,11 @@ class Matcher {
     return { ...result, status, detail, checkpoints: [] }
   }
 
+  /**
+   * Each step tries, in this order: a match, a duplicate on the source, and a duplicate or an old record on the target. The walk ends when
+   * none applies. A record that is then left on the target makes the logs `different`, and one that is left only on the source makes the
+   * copy `behind`.
+   */
   async run(): Promise<OrderedComparison> {
     const state = this.#state
     let source = await this.#source.peek()

@@ -128,8 +128,8 @@ export function judge(
   const offsets = [...after.source.groups].flatMap(([group, state]) => {
     const earlier = before.source.groups.get(group)
     if (state.offsets.length === 0) return []
-    if (state.isActive || earlier?.isActive || offsetsKey(earlier) !== offsetsKey(state))
-      add('group-active', group)
+    const isConsuming = state.isActive || earlier?.isActive || offsetsKey(earlier) !== offsetsKey(state)
+    if (isConsuming) add('group-active', group)
     else if (after.target.groups.get(group)?.isActive) add('group-active-on-target', group)
     else return judgeOffsets(group, after, comparisons, add)
     return []
@@ -174,6 +174,7 @@ export function topicKey(snapshot: Snapshot, name: string): string {
   )
 }
 
+/** Adds at most two problems: the first sign that the partition is still in use, and the reason why its comparison does not pass. */
 function judgePartition(
   partition: TopicPartition,
   comparison: Comparison | undefined,
