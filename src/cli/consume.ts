@@ -1,5 +1,5 @@
 // `vltava consume` prints the records of topics. It reads them with plain consumers, as a member of a consumer group (--group), or as a
-// worker of a queue (--queue). This file checks the options, picks the reader, and formats the records.
+// worker of a queue (--queue), which is a Kafka share group. This file checks the options, picks the reader, and formats the records.
 import type { Command } from 'commander'
 import { printable } from '../base/display.ts'
 import type { Client } from '../client/client.ts'
@@ -247,8 +247,8 @@ function parseConsumeOptions(
 
 const NO_END = 'there is no option to stop at an offset or a time; use --exit-at-end or --max-records'
 
-/** What to do instead of the forms that have no equivalent. */
-const REFUSED: readonly (readonly [RegExp, string])[] = [
+/** Values of --from that kcat or rpk accept and Vltava does not, each with what to do instead. */
+const REFUSED_POSITIONS: readonly (readonly [RegExp, string])[] = [
   [/^e@|^@?:.|^\d+[:-]\d+$|^@(?:-\w+|\d+|[\d-]+|[\d-]+T[\d:.]+Z):./, NO_END],
   [/^\+\d+$/, 'no position counts from the beginning; give an offset, or -N for the last N records'],
   [/^stored$/, 'only a group has stored offsets; add --group <name>'],
@@ -284,7 +284,7 @@ export function parseReadRange(
   const form = isForeign ? STARTS.find(([pattern]) => pattern.test(start)) : undefined
   if (form !== undefined)
     return { start: parseFrom(start.replace(...form), nowMs), exitsAtEnd: text.endsWith(':end') }
-  const advice = REFUSED.find(([pattern]) => pattern.test(text))?.[1]
+  const advice = REFUSED_POSITIONS.find(([pattern]) => pattern.test(text))?.[1]
   if (advice !== undefined) throw new UsageError(`--from ${JSON.stringify(text)}: ${advice}`)
   return { start: parseFrom(text, nowMs), exitsAtEnd: false }
 }
@@ -376,8 +376,8 @@ async function consume(
 }
 
 /**
- * Waits until the records of --after can be read. With acks=1 or an open transaction, they may still be beyond the offset at which
- * `--exit-at-end` would stop.
+ * Waits until the records of --after can be read. That consistency token names the offsets of some writes. With acks=1 or an open
+ * transaction, they may still be beyond the offset at which `--exit-at-end` would stop.
  */
 async function whenTokenOffsetsCommitted(
   client: Client,
@@ -385,11 +385,11 @@ async function whenTokenOffsetsCommitted(
   { after, partition: only, isolation }: ParsedConsumeOptions,
 ): Promise<void> {
   const { id } = await client.admin.describeTopic(topic)
-  const marks = parseToken(after!).filter(
-    (mark) => mark.topic.topicId === id && (only === null || mark.partition === only),
+  const positions = parseToken(after!).filter(
+    (position) => position.topic.topicId === id && (only === null || position.partition === only),
   )
   await Promise.all(
-    marks.map(({ partition }) => client.read({ topic, partition, after, isolation, from: 'end' })),
+    positions.map(({ partition }) => client.read({ topic, partition, after, isolation, from: 'end' })),
   )
 }
 

@@ -1,6 +1,6 @@
 // `vltava produce` sends records from its arguments, a file or standard input. This file checks the options, and records/produce-input.ts
 // reads the input. Normally each record is sent on its own (records/produce-run.ts). With an id or a condition, the whole input is one
-// "append", which is stored completely or not at all (records/append-run.ts).
+// "append", which is stored completely or not at all (records/append-run.ts). A key's "version" identifies its latest record.
 import type { Command } from 'commander'
 import { duration } from '../base/display.ts'
 import { DURATION_FORMS, parseDurationMs } from '../base/units.ts'
@@ -287,7 +287,8 @@ function parseProduceOptions(options: ProduceOptions): ParsedOptions {
     throw new UsageError(
       'a record with an id, a condition or a delay gets a new timestamp; leave out --timestamp-field',
     )
-  const isCopy = input.form === 'json' && acks === 'all' && (append ?? delayed ?? partition) === undefined
+  const isCopy =
+    input.form === 'json' && acks === 'all' && append === null && delayed === null && partition === undefined
   if (options.keepIds === true && !isCopy)
     throw new UsageError(
       '--keep-ids needs --input json and --acks all, and takes no --id, --partition, condition or delay',
@@ -424,6 +425,11 @@ interface Sending extends ParsedOptions {
   readonly wanted: WantedLines
 }
 
+/**
+ * With --lines, a run continues one that failed. `wanted.doubt` then has the lines that were in flight, which are looked up in the topic
+ * first, so that none is stored twice. `history` changes if the topic is created again or the cluster is recovered, which may have lost the
+ * earlier run's records.
+ */
 async function send(client: Client, sending: Sending): Promise<number> {
   const { topic, options, terminal, acks, compression, deliveryTimeoutMs, partition, dependsOn, wanted } =
     sending
@@ -441,9 +447,10 @@ async function send(client: Client, sending: Sending): Promise<number> {
   const history = historyOf(client, described)
   const recordOptions = JSON.stringify([options.header, partition, options.timestampField])
   const lines = new LineSelection(wanted, recordOptions, history)
-  const isPlain = acks === 'all' && (sending.append ?? sending.delayed ?? options.keepIds) === undefined
-  const unknownRecords = isPlain ? new UnknownRecords(described) : undefined
-  if (wanted.doubt !== null && !isPlain)
+  const canLookUpRecords =
+    acks === 'all' && sending.append === null && sending.delayed === null && options.keepIds === undefined
+  const unknownRecords = canLookUpRecords ? new UnknownRecords(described) : undefined
+  if (wanted.doubt !== null && !canLookUpRecords)
     throw new UsageError('--lines: the file is from a run with other options; repeat that command')
   if (wanted.doubt !== null) {
     printToStderr(

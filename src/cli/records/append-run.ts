@@ -1,4 +1,6 @@
-// `vltava produce` with an id or a condition: reads the whole input, and stores all of it or nothing.
+// `vltava produce` with an id or a condition: reads the whole input, and stores all of it or nothing. The broker stores an id only once, so
+// the command is safe to repeat. A condition demands an end offset of the partition, or a version of the key, which identifies the key's
+// latest record.
 import { isDeepStrictEqual } from 'node:util'
 import { plural } from '../../base/display.ts'
 import type { Client } from '../../client/client.ts'

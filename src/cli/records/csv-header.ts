@@ -52,13 +52,11 @@ export function findHeader(text: string, options: FieldOptions): CsvHeader | nul
   checkNoTitle(columns, rows, at)
   const named = columns.filter((name) => name !== null)
   const [repeated] = [...groupBy(named, (name) => name)].find(([, same]) => same.length > 1) ?? []
-  const value =
-    (options.keyField ?? options.timestampField)
-      ? undefined
-      : named.find((name) => LOOKS_LIKE_DATA.test(name))
-  if (value !== undefined)
+  const namesColumn = Boolean(options.keyField ?? options.timestampField)
+  const dataInHeader = namesColumn ? undefined : named.find((name) => LOOKS_LIKE_DATA.test(name))
+  if (dataInHeader !== undefined)
     throw new UsageError(
-      `the CSV seems to have no header, since line ${at + 1} has the value ${showValue(value)}. Add a line with the names of the columns, or use --input text to store each line as it is. If that line is the header, name one of its columns with --key-field`,
+      `the CSV seems to have no header, since line ${at + 1} has the value ${showValue(dataInHeader)}. Add a line with the names of the columns, or use --input text to store each line as it is. If that line is the header, name one of its columns with --key-field`,
     )
   if (repeated !== undefined)
     throw new UsageError(
@@ -100,7 +98,10 @@ function usualRows(rows: readonly string[][]): readonly string[][] {
   return [...byWidth.values()].toSorted((a, b) => b.length - a.length || b[0]!.length - a[0]!.length)[0] ?? []
 }
 
-/** A header names each column that most rows fill, and no column that most rows lack. */
+/**
+ * Throws if the row `at` looks like a title above the table, such as "Sales 2026". A header names each column that most rows fill, and no
+ * column that most rows lack.
+ */
 function checkNoTitle(columns: CsvHeader['columns'], rows: readonly string[][], at: number): void {
   const usual = usualRows(rows.slice(at + 1))
   if (usual.length === 0) return

@@ -11,6 +11,7 @@ import { UsageError } from '../terminal/terminal.ts'
 import { parseDelimiter, parsePair } from '../terminal/text-options.ts'
 import type { InputForm, InputRecords, ReaderOptions } from './record-reader.ts'
 
+const LF = 0x0a
 const FORMS: readonly InputForm[] = ['text', 'csv', 'objects', 'json', 'bytes', 'whole']
 
 export interface InputFlags {
@@ -202,7 +203,8 @@ function findWrongForm(start: Buffer, { form, givenForm, isText, delimiter }: In
   const text = start.toString('latin1', 0, 4096)
   if (EXPORTED_RECORD.test(text) && form !== 'json' && (givenForm ?? 'json') === 'json')
     return `the input looks like the output of "consume --json"; use --input json${form === 'objects' && givenForm === 'json' ? ' without a field' : ''} to copy its records, or --input ${form} to store each as a value`
-  const splitsAtLines = form === 'text' && givenForm === undefined && String(delimiter) === '10'
+  const splitsAtLines =
+    form === 'text' && givenForm === undefined && delimiter.length === 1 && delimiter[0] === LF
   return splitsAtLines && INDENTED_JSON.test(text)
     ? 'the input looks like JSON of several lines; use --input objects to store each object as a record, or --input text to store each line'
     : null
@@ -239,11 +241,8 @@ function isSplitValue(key: Uint8Array): boolean {
   if (key[0] === OPEN_BRACE) return key[1] === QUOTE && !key.includes(CLOSE_BRACE)
   if (key[0] !== QUOTE) return false
   // In a JSON string, a quote may be escaped.
-  return (
-    Buffer.from(key)
-      .toString('latin1')
-      .replaceAll(/\\.|[^"]/gs, '').length %
-      2 ===
-    1
-  )
+  const quotes = Buffer.from(key)
+    .toString('latin1')
+    .replaceAll(/\\.|[^"]/gs, '')
+  return quotes.length % 2 === 1
 }

@@ -36,6 +36,7 @@ export function rangesAfter(ranges: Ranges, number: number): Ranges {
 }
 
 export function without(ranges: Ranges, removed: Ranges): Ranges {
+  // The gaps are all numbers outside `removed`: for 3-5, they are 0-2 and 6-. The result is the overlap of `ranges` with them.
   const gaps: Ranges = [...removed, [Infinity] as const].map(([first], i) => [
     (removed[i - 1]?.[1] ?? -1) + 1,
     first - 1,

@@ -1,5 +1,7 @@
 // Keeps track of which lines a run of `vltava produce` is to send, and which of them it has not stored, so that the next run can go on
 // without doubles. The elements of a JSON array count as one line each, because they may share a line, or gain one when they are corrected.
+// A line is "in doubt" if its record was sent and the outcome is unknown. The next run looks for such records in the topic
+// (unknown-records.ts).
 
 import { mkdtemp, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -100,6 +102,7 @@ export class LineSelection {
     if (record?.key?.length) this.#checksum = crc32(record.key, this.#checksum)
     if (record?.value?.length) this.#checksum = crc32(record.value, this.#checksum)
     if (record?.timestampMs !== undefined) this.#checksum = (this.#checksum + record.timestampMs) >>> 0
+    // Skip the wanted ranges that end before this line. The line is wanted if the next range has begun.
     while ((lines[this.#rangeIndex]?.[1] ?? taken.line) < taken.line) this.#rangeIndex++
     if ((lines[this.#rangeIndex]?.[0] ?? Infinity) > taken.line) return null
     this.#matched.add(this.#rangeIndex)
@@ -108,13 +111,10 @@ export class LineSelection {
 
   #verify(nextLine: number): void {
     const { check } = this.#wanted
-    if (
-      check === undefined ||
-      this.#lastLine >= check.line ||
-      nextLine < check.line ||
-      this.#checksum === check.checksum
-    )
-      return
+    if (check === undefined) return
+    const isPastCheck = this.#lastLine >= check.line
+    const isBeforeCheck = nextLine < check.line
+    if (isPastCheck || isBeforeCheck || this.#checksum === check.checksum) return
     throw new UsageError(
       `--lines: the options, or the records before line ${check.line}, differ from those of the earlier run. Give the same input, in the same order and with the same options`,
     )

@@ -1,5 +1,6 @@
 // Sends the parsed input of `vltava produce`, counts the outcomes, and prints the summary. A record that is refused does not stop the
-// others. A cluster that does not take records ends the run, so that what is left can be sent later, in order.
+// others. A cluster that does not take records ends the run, so that what is left can be sent later, in order. The run then prints a value
+// for --lines with which the next run continues. A "copy" is a run whose input is the output of `consume --json`.
 import { formatByteSize, formatCount, plural, printableLine } from '../../base/display.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../../client/common/records.ts'
 import { Producer } from '../../client/producer/producer.ts'
@@ -127,7 +128,7 @@ export class ProduceRun {
     progress.end()
     // An interrupt may have ended the writer of a pipe early.
     const remaining = await lines.remaining(isAllRead && !(readsStdin && interrupted.aborted), unknownRecords)
-    // A copy that has met an erasure must be made anew.
+    // POLICY_VIOLATION means that a key was erased in the source while it was copied, so the copy must be made anew.
     const mayContinue =
       !isTyped && !this.#isOneTimeCopy && toVltavaError(inputError).code !== 'POLICY_VIOLATION'
     const mayHaveStored = this.#acknowledgedCount + this.#unknownOutcomeCount > 0
@@ -141,7 +142,8 @@ export class ProduceRun {
       )
       return EXIT.failed
     }
-    if (remaining.lines + remaining.unknownLines !== '')
+    const hasLinesLeft = remaining.lines !== '' || remaining.unknownLines !== ''
+    if (hasLinesLeft)
       for (const advice of this.#adviceOn(remaining, { mayHaveStored, mayContinue }))
         printToStderr(terminal, advice)
     else if (interrupted.aborted) printToStderr(terminal, 'No record of the input is left to send.')
@@ -154,7 +156,7 @@ export class ProduceRun {
     return this.#failedCount > 0 ? EXIT.failed : EXIT.done
   }
 
-  /** Whether this is a copy that no later run can continue. With --keep-ids, it could not look up the records in doubt. */
+  /** Whether this is a copy that no later run can continue. With --keep-ids, it could not look up the records whose outcome is unknown. */
   get #isOneTimeCopy(): boolean {
     return this.#isPipedCopy || this.#options.idSender !== undefined
   }

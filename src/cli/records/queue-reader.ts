@@ -1,5 +1,5 @@
-// Implements `vltava consume --queue`. A record is accepted only after it was written to stdout. Any other record that the command
-// has acquired goes back to the queue without losing an attempt.
+// Implements `vltava consume --queue`. A record is accepted only after it was written to stdout. Any other record that the command has
+// acquired goes back to the queue without losing an attempt. A queue is a Kafka share group, and a worker is the client's member of one.
 import { setImmediate as afterIo, setTimeout as delay } from 'node:timers/promises'
 import { deferred } from '../../base/async/promises.ts'
 import { plural } from '../../base/display.ts'

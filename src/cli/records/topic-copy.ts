@@ -29,6 +29,10 @@ interface Copy {
   readonly onNote: (note: string) => void
 }
 
+/**
+ * Sets the partition of each record in the copy. A record with a key goes where `copy.placement` says. If that is not given, records keep
+ * their partitions until a key turns up whose hash disagrees; `placementFrom` then decides for that source topic.
+ */
 export async function* placedInCopy(input: InputRecords, copy: Copy): InputRecords {
   const { partitionsCount } = copy
   const placements = new Map<string, Placement>()

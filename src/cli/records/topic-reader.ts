@@ -1,4 +1,4 @@
-// Implements `vltava consume` without a group.
+// Reads topics with plain consumers, for `vltava consume` without a group or a queue, and for `vltava bench consume`.
 import { deferred } from '../../base/async/promises.ts'
 import type { StartPosition } from '../../client/cluster/start-position.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'

@@ -1,5 +1,6 @@
 // If the cluster fails during a run of `vltava produce`, the records in flight may or may not be stored. The run notes the offsets at which
-// they could be. The next run reads those offsets, and leaves out each such record that it finds there.
+// they could be. The next run reads those offsets, and leaves out each such record that it finds there. Until then, the record and its line
+// of the input are "in doubt".
 import { createHash } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
 import { groupBy } from '../../base/collections.ts'
