@@ -1,4 +1,5 @@
-// Formats the items that `vltava log dump` finds in a node's files, as text or JSON.
+// Formats the items that `vltava log dump` finds in a node's files, as text or JSON. The journal is the write-ahead file that the small
+// appends of all logs in a data directory share, and a round is one write to it.
 
 import { formatByteSize, plural } from '../base/display.ts'
 import type { RecordView } from '../formats/record/batch-reader.ts'
@@ -164,7 +165,7 @@ function overviewAsText(overview: DirectoryOverview): string {
   const { path, isDataDirectory, smallFiles, journal, logs, foreign } = overview
   const parts = [isDataDirectory ? `data directory ${path}` : `log ${path}`]
   // Skip the recovery point and high watermark checkpoints, whose offsets are printed with each log.
-  // A standby's point has an entry for every partition, and the preview of a recovery explains it.
+  // Also skip the offsets to which a standby node would recover: there is one for every partition, and `cluster recover` explains them.
   const hidden = ['recovery-points', 'high-watermarks', 'standby-point']
   const shown = smallFiles.filter(({ name }) => !hidden.includes(name))
   if (shown.length > 0)

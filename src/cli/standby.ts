@@ -1,5 +1,6 @@
 // `vltava standby add | status | promote | remove`. A standby is a node that copies the whole cluster, usually in another region, and never
-// leads, votes or delays a write. `status` shows how much a recovery from each standby's point would lose.
+// leads, votes or delays a write. Its consistent point is the latest set of log end offsets, one for each partition, that it has on disk
+// and that splits no transaction. `status` shows how much a recovery from each standby's point would lose.
 import type { Command } from 'commander'
 import { printableLine } from '../base/display.ts'
 import type { StandbyDescription } from '../client/admin/standby-admin.ts'

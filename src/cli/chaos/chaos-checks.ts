@@ -1,5 +1,6 @@
 // The checks of the nodes at the end of a chaos run. Every replica except the observers must rejoin the ISR, the logs of a partition's
-// replicas must be equal byte for byte, and no node may have logged an error.
+// replicas must be equal byte for byte, and no node may have logged an error. Observers are asynchronous replicas, which never join the
+// ISR.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TopicDescription } from '../../client/admin/describe-topic.ts'

@@ -120,8 +120,10 @@ export class ChaosStatistics {
     if (type === 'invoke') return
     this.operations++
     if (!('steps' in operation)) return
-    for (const [f, key] of operation.steps) {
-      if (f === 'poll') {
+    // In Jepsen's notation, a step is a send with its partition, or a poll with the records that it returned. The type `info` means that
+    // the outcome is unknown.
+    for (const [action, key] of operation.steps) {
+      if (action === 'poll') {
         for (const seen of Object.values(key ?? {})) this.read += seen.length
       } else if (type === 'ok') {
         this.acknowledged++

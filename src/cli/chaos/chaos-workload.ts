@@ -1,4 +1,5 @@
-// The workload of a chaos run (JEP-1): producers send unique values, consumers read them, and clients crash at random.
+// The workload of a chaos run (JEP-1 in docs/internals/hazards.md): producers send unique values, consumers read them, and clients crash at
+// random.
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Clock } from '../../base/clock.ts'
 import { type Random, seededRandom } from '../../base/random.ts'

@@ -1,4 +1,5 @@
-// vltava cluster health: checks any cluster over the network.
+// `vltava cluster health` checks any cluster over the network, prints its problems with their remedies, and exits with a code for its
+// status. For each standby, which is a copy of the cluster in another region, it shows what a recovery there would lose.
 import type { Command } from 'commander'
 import { formatByteSize, formatCount, printableLine, shellQuote, withOptions } from '../../base/display.ts'
 import { HEALTH_TIMEOUT_RANGE_MS, HEALTH_WAIT_MAX_MS } from '../../client/admin/health/check-health.ts'

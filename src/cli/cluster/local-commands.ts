@@ -182,7 +182,7 @@ async function up(options: UpOptions, terminal: Terminal): Promise<number> {
   if (cluster.gateway !== null) terminal.stderr.write(gatewayGreeting(cluster.gateway.url))
   if (cluster.hasTls) printLinesToStderr(terminal, howToTrustCaMessage(cluster.dataDir))
   if (requiresAuth(cluster.dataDir)) printLinesToStderr(terminal, loginInstructions(cluster))
-  // A gateway that has just started does not know yet whether it can erase expired streams.
+  // Only the brokers are asked: a gateway that has just started does not know yet whether it can erase expired streams.
   for (const warning of await fetchWarnings(cluster, cluster.nodes))
     printToStderr(terminal, `Warning: ${warning}`)
   if (options.detach === true) {
@@ -439,12 +439,12 @@ export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatu
     }
   })
   const controller = described?.controllerId ?? null
-  const isAlive = brokers.some(({ id, state }) => id === controller && state !== 'down')
+  const isControllerRunning = brokers.some(({ id, state }) => id === controller && state !== 'down')
   const warnings = [...refusals.values(), ...(await fetchWarnings(cluster))]
   return {
-    ...(urls.length > 0 && !isAlive && { isStale: true }),
+    ...(urls.length > 0 && !isControllerRunning && { isStale: true }),
     clusterId: described?.clusterId ?? null,
-    controller: isAlive ? controller : null,
+    controller: isControllerRunning ? controller : null,
     brokers,
     ...(cluster.gateway !== null && { gateway: await gatewayStatus(cluster, cluster.gateway) }),
     ...(warnings.length > 0 && { warnings }),

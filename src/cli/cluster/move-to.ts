@@ -1,6 +1,9 @@
 // `vltava cluster move-to` moves a running cluster to other nodes, such as those of another region. The move has three stages: the replicas
-// and leaders move, the votes of the controller quorum move, and the former nodes, which are standbys by then, get their first points. The
-// admin client does the work, and this file prints its progress.
+// and leaders move, the votes of the controller quorum move, and the former nodes, which are standbys by then, get their first consistent
+// points. The admin client does the work, and this file prints its progress.
+//
+// A standby copies the whole cluster, and never leads or votes. Its consistent point is the latest set of log end offsets, one for each
+// partition, that it has on disk and that splits no transaction.
 import type { Command } from 'commander'
 import { formatCount, plural, printableLine } from '../../base/display.ts'
 import type { Client } from '../../client/client.ts'

@@ -1,6 +1,9 @@
 // The output of `vltava cluster recover`, which restarts a cluster from one surviving node after most controllers are lost. The command
 // prints a plan of what is kept and lost, and after the recovery the next steps. With `--join`, it prepares another old node to join the
 // recovered cluster.
+//
+// The survivor is a controller or a standby, which is a node that copies the whole cluster and never leads or votes. A standby's consistent
+// point, or "point", is the latest set of log end offsets, one for each partition, that it has on disk and that splits no transaction.
 import { byteSize, duration, formatCount, plural, utcText } from '../../base/display.ts'
 import type {
   LocalLog,

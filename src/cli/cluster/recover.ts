@@ -1,6 +1,7 @@
 // `vltava cluster recover` does a forced recovery: it prepares the data directory of one stopped controller or standby, so that a cluster
 // that has lost its controller majority can start again from it. The command prints what would be kept and lost, and changes nothing
-// without --yes. It asks the nodes that still run for their state, which may raise objections that only --force overrides.
+// without --yes. It asks the nodes that still run for their state, which may raise objections that only --force overrides. A standby is a
+// node, usually in another region, that copies the whole cluster and never leads or votes.
 import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
@@ -37,7 +38,10 @@ interface RecoverCommandOptions extends AuthOptions, TlsOptions {
   readonly json?: boolean
 }
 
-/** The recovery itself, or with `--join` the preparation of another old node for the recovered cluster. `run(false)` only plans. */
+/**
+ * The recovery itself, or with `--join` the preparation of another old node for the recovered cluster. Unless `apply` is true, `run` only
+ * plans.
+ */
 interface Procedure<Report> {
   readonly run: (apply: boolean) => Promise<Report>
   readonly planText: (report: Report) => string

@@ -1,3 +1,4 @@
+// The list of the stories of `vltava demo`: narrated failure scenarios that run on a cluster inside this process.
 import { editDistance } from '../../base/parsing.ts'
 import { formatColumns } from '../terminal/output.ts'
 import { UsageError } from '../terminal/terminal.ts'

@@ -1,6 +1,9 @@
 // `vltava demo region-lost` shows a recovery on a standby. A bank writes each transfer as a transaction with a debit and a credit in two
 // topics. The standby falls behind on the credits, and then all other nodes crash. The recovery returns to the standby's point, so later
 // transfers are lost, but none is half done. `stage` is the demo's in-process cluster.
+//
+// A standby is a node, usually in another region, that copies the whole cluster and never leads or votes. Its consistent point is the
+// latest set of log end offsets, one for each partition, that it has on disk and that splits no transaction.
 
 import { formatCount, plural } from '../../base/display.ts'
 import { text } from '../../client/typed/codecs/schema-codecs.ts'

@@ -1,5 +1,7 @@
 // The stories of `vltava demo` about stale reads. In each, broker 3 is an observer that stops receiving records from the leader, broker 1.
-// `stage` is the demo's in-process cluster, and the returned claims are checked and printed at the end.
+// `stage` is the demo's in-process cluster, and the returned claims are checked and printed at the end. An observer is an asynchronous
+// replica, which never joins the ISR. A consistency token names the offsets of some records, so that a read can wait until its replica has
+// them.
 
 import { mayBeUnawaited } from '../../base/async/promises.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'

@@ -1,4 +1,6 @@
-// `vltava topic list | describe` show the topics with their sizes, and one topic with its partitions.
+// `vltava topic list | describe` show the topics with their sizes, and one topic with its partitions. An observer is an asynchronous
+// replica, which never joins the ISR. `tiers` says which records of a partition are on disk and which in the object store. Restored records
+// are "in place" if they are read from there without a copy on the replicas.
 import type { Command } from 'commander'
 import { formatByteSize } from '../../base/display.ts'
 import type { TopicDescription, TopicListing } from '../../client/admin/describe-topic.ts'

@@ -2,7 +2,8 @@
 //
 // The controller compares the logs, and returns a *plan* for each offline partition. A plan's `leader` is the replica that would be
 // elected, or null if none can be. A replica's `lostRecords` is null if its loss is unknown. `isEligible` means that it is known to have
-// every acknowledged record, and `lostAtStart` has its offsets below the start of the new leader's log.
+// every acknowledged record, and `lostAtStart` has its offsets below the start of the new leader's log. Observers, which are replicas that
+// never join the ISR, can be elected. Standbys, which copy the whole cluster for a recovery, are only compared.
 import { groupBy } from '../../base/collections.ts'
 import { plural } from '../../base/display.ts'
 import type { Admin } from '../../client/admin/admin.ts'
