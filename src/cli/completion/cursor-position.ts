@@ -33,6 +33,10 @@ interface CursorLine {
   readonly after: readonly string[]
 }
 
+/**
+ * The first of these that applies stands at the cursor: the value of the option before it, an option if the word begins with "-", a
+ * subcommand if the command has any, or the command's next argument.
+ */
 export function expectedAtCursor(program: Command, { before, current, after }: CursorLine): Expected {
   const { command, argumentCount, hasOptionsEnded, pending } = parse(program, before)
   const { options } = parse(program, [...before, current, ...after])

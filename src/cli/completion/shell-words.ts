@@ -25,7 +25,10 @@ const UNQUOTED_SUBSTITUTION = /^[<>]?\([^)]*\)?/
 const BACKTICKS = /^`[^`]*`?/
 const REDIRECTION = /^&?[<>]+[&|]?/
 
-/** Variables get their values from `env`, so only exported ones are known. */
+/**
+ * Resolves escapes, quotes, variables and `~`, and drops redirections. For example, `consume "my topic" 2>log --gr` has the words `consume`
+ * and `my topic`, and `last` is `--gr`. Variables get their values from `env`, so only exported ones are known.
+ */
 export function splitLine(
   text: string,
   shell: Shell,

@@ -107,7 +107,11 @@ export function withAbsolutePaths(profile: Profile, directory: string): Profile 
   return { ...profile, ...Object.fromEntries(paths) }
 }
 
-/** The options and the environment with the profile filled in, as `resolveTls` and `resolveAuth` take them. */
+/**
+ * The options and the environment with the profile filled in, as `resolveTls` and `resolveAuth` take them. A flag overrides a variable,
+ * which overrides the profile unless --profile chose it. The returned `env` has only the password: the profile's, or the environment's if
+ * the user has none saved.
+ */
 export function applyProfile(
   { profile, chosenBy }: ChosenProfile,
   flags: TlsOptions & AuthOptions,

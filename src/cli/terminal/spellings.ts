@@ -64,6 +64,7 @@ function addHidden(command: Command, flags: string): Option {
   return option
 }
 
+/** Just before the command runs, the spelling's values are translated, and the result is parsed as if the user had typed it. */
 function addTranslated(command: Command, flags: string, meaning: OwnOptions | Translate): void {
   const option = addHidden(command, flags)
   command.hook('preAction', () => {
@@ -84,6 +85,7 @@ function addTranslated(command: Command, flags: string, meaning: OwnOptions | Tr
   })
 }
 
+/** Adds an option whose values count as the command's first arguments, so that `-t orders` means `orders`. */
 function addArgumentOption(command: Command, flags: string): void {
   const values: string[] = []
   command.on(`option:${addHidden(command, flags).name()}`, (value: string) => values.push(value))

@@ -13,7 +13,7 @@ export interface Terminal {
   readonly env: Readonly<Record<string, string | undefined>>
   /** Aborted by a termination signal. A second signal exits immediately, unless `requireGracefulStop` was called. */
   readonly interrupted: AbortSignal
-  /** For commands that run nodes: disables the immediate exit on a second signal. */
+  /** For commands that must finish their cleanup, such as those that run nodes: disables the immediate exit on a second signal. */
   readonly requireGracefulStop: RequireGracefulStop
   /** Whether the reader has closed stdout, as in `vltava consume t | head`. */
   isOutputClosed(): boolean

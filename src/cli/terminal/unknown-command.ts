@@ -29,6 +29,10 @@ export function unknownCommandMessage(
   return `error: unknown command '${printableLine(words[0]!)}'\n(${advice})\n`
 }
 
+/**
+ * Suggests only the best kind of match. A noun with a verb is best, then one of `PHRASES`, and then the rest of `candidates` in their
+ * order.
+ */
 export function suggestCommands(
   program: Command,
   path: readonly string[],
