@@ -1,5 +1,6 @@
 // `vltava dlq list | replay | skip`. A dead letter, or letter for short, is a record that a group failed to process and wrote to a
-// dead-letter topic, with its source and its error. A letter is pending until it is replayed or skipped.
+// dead-letter topic, with its source and its error. A letter is pending until it is replayed or skipped. In a result, `heldBackAt` says
+// where open transactions hide further letters.
 import type { Command } from 'commander'
 import { formatCount, plural, printableLine } from '../base/display.ts'
 import type { Client } from '../client/client.ts'
@@ -139,8 +140,9 @@ async function select(client: Client, name: string, { topic, group }: SelectionO
 /** Without any selection, it lists the dead-letter topics instead. */
 async function list(name: string | undefined, options: ListOptions, terminal: Terminal): Promise<number> {
   const limit = parseListLimit(options.limit) ?? (options.json === true ? null : DEFAULT_TABLE_LIMIT)
-  if ((name ?? options.topic ?? options.group ?? options.all ?? options.limit) === undefined)
-    return await listTopics(options, terminal)
+  const selectsLetters =
+    (name ?? options.topic ?? options.group ?? options.all ?? options.limit) !== undefined
+  if (!selectsLetters) return await listTopics(options, terminal)
   const address = requireAddress(name, options)
   await withClient(options, terminal, async (client) => {
     const selection = await select(client, address, options)

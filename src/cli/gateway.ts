@@ -1,5 +1,6 @@
 // `vltava gateway` runs the HTTP server for records, keys and streams. This file turns the flags into its options, and stops it on a
 // signal.
+//
 // Two limits protect the gateway. Live readers are the requests that wait for new records: long polls and event streams. Tokens are the
 // distinct credentials of the callers, for each of which the gateway keeps a client with its own connections to the brokers.
 import { type Command, Option } from 'commander'

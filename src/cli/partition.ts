@@ -92,7 +92,8 @@ export function addPartitionCommands(partition: Command, run: RunAction): void {
 export function parseElection(options: ElectOptions): LeaderElection {
   const { preferred = false, unclean = false } = options
   const replica = options.to === undefined ? null : parseId(options.to, '--to')
-  if (preferred ? unclean || replica !== null : !unclean && replica === null) {
+  const hasOtherChoice = unclean || replica !== null
+  if ((preferred && hasOtherChoice) || (!preferred && !hasOtherChoice)) {
     throw new UsageError(
       'give one of --preferred, --to <broker> or --unclean (with or without --to <broker>)',
     )
@@ -106,7 +107,10 @@ async function elect(topic: string | undefined, options: ElectOptions, terminal:
   const election = parseElection(options)
   const partitions = options.partition === undefined ? null : [parseId(options.partition, '--partition')]
   const { all = false, yes = false, json = false } = options
-  if (all ? topic !== undefined || partitions !== null || election.kind !== 'unclean' : topic === undefined)
+  const isValidSelection = all
+    ? topic === undefined && partitions === null && election.kind === 'unclean'
+    : topic !== undefined
+  if (!isValidSelection)
     throw new UsageError('give either a topic, or --all --unclean without a topic and --partition')
   if (election.kind === 'unclean') {
     const selection = { topic: topic ?? null, partitions, replica: election.replica, yes, json }
@@ -238,7 +242,8 @@ export function parseReassignments(args: PartitionArgs, planText: string | null)
       throw new UsageError('--file stands for <topic>/<partition> and --replicas; give one or the other')
     return parseReassignmentFile(planText).map((wanted) => (cancel ? { ...wanted, replicas: null } : wanted))
   }
-  if (name === undefined || (replicas === undefined) === !cancel) {
+  const hasOneAction = cancel ? replicas === undefined : replicas !== undefined
+  if (name === undefined || !hasOneAction) {
     throw new UsageError(
       'give <topic>/<partition> with --replicas or --cancel, or --file <plan.json>, or --list',
     )

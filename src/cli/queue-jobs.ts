@@ -1,5 +1,5 @@
-// `vltava queue jobs | status | retry | cancel | purge | result`: the commands that inspect and change the jobs of a queue. A job is "in
-// backoff" while it waits for its next attempt after a failure.
+// `vltava queue jobs | status | retry | cancel | purge | result`: the commands that inspect and change the jobs of a queue. A queue is a
+// Kafka share group, and a job is one of its records. A job is "in backoff" while it waits for its next attempt after a failure.
 import type { Command } from 'commander'
 import { duration, plural, printableLine } from '../base/display.ts'
 import {

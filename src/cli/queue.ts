@@ -1,6 +1,6 @@
-// `vltava queue list | describe | reset | delete | pause | resume | pin | unpin`: the commands for a queue as a whole. A queue's policy is
-// its set of delivery rules, such as attempts, backoff and rate limit. Workers normally set it with their options when they join. Pinning
-// it keeps them from changing it.
+// `vltava queue list | describe | reset | delete | pause | resume | pin | unpin`: the commands for a queue as a whole. A queue is a Kafka
+// share group, a job is one of its records, and a worker is a member. A queue's policy is its set of delivery rules, such as attempts,
+// backoff and rate limit. Workers normally set it with their options when they join. Pinning it keeps them from changing it.
 import type { Command } from 'commander'
 import { duration, formatCount, plural, printableLine } from '../base/display.ts'
 import { unlessCallEnded } from '../client/admin/admin-call.ts'

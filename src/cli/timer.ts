@@ -66,7 +66,8 @@ async function list(topic: string | undefined, options: ListOptions, terminal: T
   const given = parseListLimit(options.limit)
   if (timerId !== undefined) checkTimerId(timerId)
   await withClient(options, terminal, async ({ admin }) => {
-    if ((topic ?? timerId ?? given) === null && !schedulesOnly) {
+    const onlyCounts = topic === undefined && timerId === undefined && given === null && !schedulesOnly
+    if (onlyCounts) {
       const counts = await admin.timers.count()
       const isComplete = await confirmNothingHidden(admin, 'topics with timers', terminal)
       if (counts.length === 0 && isComplete && !json)

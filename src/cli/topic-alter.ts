@@ -121,10 +121,8 @@ async function alter(topics: readonly string[], options: AlterOptions, terminal:
     const change = typed && (await withStoredNoLimits(admin, { kind: 'topic', topic: name }, typed))
     // Validate the new factor before anything changes. But a new min.insync.replicas may be what allows it, so it is then checked only
     // later.
-    if (
-      factor !== null &&
-      ![...given.set, ...given.delete].some((text) => text.includes('min.insync.replicas'))
-    )
+    const changesMinIsr = [...given.set, ...given.delete].some((text) => text.includes('min.insync.replicas'))
+    if (factor !== null && !changesMinIsr)
       for (const topic of names)
         await admin.alterReplicationFactor({
           topic,
@@ -168,7 +166,8 @@ async function changeFactor(admin: Admin, change: FactorChange, terminal: Termin
   const { topics, waits, throttle } = change
   await noteBrokerThrottle(admin, terminal)
   // Start the change of every topic before waiting for any, or an interrupted wait would leave some of them unchanged.
-  for (const topic of waits && topics.length === 1 ? [] : topics) {
+  const startedFirst = waits && topics.length === 1 ? [] : topics
+  for (const topic of startedFirst) {
     const { replicationFactor } = await admin.alterReplicationFactor({
       topic,
       replicationFactor: change.replicationFactor,

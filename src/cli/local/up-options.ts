@@ -76,7 +76,8 @@ export async function chooseKafkaPorts(cluster: LocalCluster, first: number | nu
   const spare = (await freePorts(used.length + cluster.nodes.length)).filter((port) => !used.includes(port))
   for (const [i, node] of cluster.nodes.entries()) {
     const { kafkaPort: kept } = node
-    if (cluster.isRunning(node) || (first === null && kept === null)) continue
+    const staysOff = first === null && kept === null
+    if (cluster.isRunning(node) || staysOff) continue
     if (first !== null && first !== 0) node.kafkaPort = first === -1 ? null : first + i
     else if (
       typeof kept !== 'number' ||
@@ -103,7 +104,10 @@ export async function expectFreeKafkaPorts(
   await expectFreePorts(ports, '--kafka-port')
 }
 
-/** Throws if --kafka-port asks for other ports than the running brokers have, because a running broker cannot move to another port. */
+/**
+ * Throws if --kafka-port asks for other ports than the running brokers have, because a running broker cannot move to another port. As
+ * `first`, 0 accepts any port, and -1 asks for no listener.
+ */
 export function expectSameKafkaPorts(cluster: LocalCluster, first: number): void {
   const differs = ({ kafkaPort = null }: LocalNode, i: number): boolean =>
     first === 0 ? kafkaPort === null : kafkaPort !== (first === -1 ? null : first + i)
@@ -134,7 +138,8 @@ export async function portForGateway({
     throw new UsageError('give --gateway-port or --no-gateway, not both')
   const cluster = LocalCluster.exists(dataDir) ? await LocalCluster.open(dataDir) : null
   const known = cluster?.gateway ?? null
-  if (!(gateway ?? (given !== null || known !== null))) return null
+  const isWanted = gateway ?? (given !== null || known !== null)
+  if (!isWanted) return null
   const port = given ?? known?.port ?? DEFAULT_GATEWAY_PORT
   if (known !== null && cluster!.isRunning(known)) {
     if (port === known.port) return null
