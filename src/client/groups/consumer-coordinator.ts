@@ -540,6 +540,7 @@ class Rebalancer {
   ): Promise<ReadonlyMap<PartitionKey, EpochPosition> | null> {
     const { clock, changeNotifier, fail } = this.#context
     const { membership, startOffsets } = this.#member!
+    // `true` requires stable offsets, because an open transaction of the previous owner may still move them.
     const attempt = startOffsets.resolve(partitions, true).catch(async (thrown: unknown) => {
       if (isOutdated()) return null
       const error = toVltavaError(thrown)

@@ -56,7 +56,10 @@ export class DeadLetterProducer {
     }
   }
 
-  /** Resolves when the dead letter is acknowledged, or `write` has made it the record's output. Throws as `Producer.send` does. */
+  /**
+   * Resolves when the dead letter is acknowledged. Throws as `Producer.send` does.
+   * @param write with `exactlyOnce`, takes the letter instead, to write it in the transaction that commits the record's offset
+   */
   async send(
     record: ConsumerRecord,
     attempt: number,

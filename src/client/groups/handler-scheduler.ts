@@ -247,11 +247,8 @@ export class HandlerScheduler {
         Math.min(backoffMaxMs, backoffMs * 2 ** Math.min(task.attempt - 1, 30)),
       )
       task.attempt++
-      this.#queue.retry(
-        task,
-        baseMs,
-        this.#context.client.environment.random.below(1 + Math.floor(baseMs / 5)),
-      )
+      const jitterMs = this.#context.client.environment.random.below(1 + Math.floor(baseMs / 5))
+      this.#queue.retry(task, baseMs, jitterMs)
     } else if (outcome === 'split') {
       this.#queue.split(task)
     } else if (outcome === 'postponed') {

@@ -85,7 +85,11 @@ export class HandlerTaskQueue {
     return this.#readyTasks.length > 0
   }
 
-  /** The next task to run; null if none may start now. Throws the error of a failed partition. */
+  /**
+   * The next task to run; null if none may start now. It reads a new record only if no task is ready. A ready task is passed over if it is
+   * obsolete, is an unstarted batch of a paused partition, must wait for output space, or has had its record evicted.
+   * Throws the error of a failed partition.
+   */
   next(): HandlerTask | null {
     for (;;) {
       const task = this.#readyTasks.shift()
@@ -106,6 +110,7 @@ export class HandlerTaskQueue {
           return task
         this.#awaitOutputSpace(task)
       } else {
+        // Ending the task resumes its partition, which fetches the record again. The new task goes on with this attempt number.
         this.#evictedRecordAttemptNumber.set(task.owned, {
           offset: task.pending.offset,
           attempt: task.attempt,

@@ -25,8 +25,8 @@ export function isOutage(client: ClientContext, error: VltavaError): boolean {
 type Prepare = (signal: AbortSignal) => Promise<void>
 
 /**
- * Resolves once `prepare` has succeeded, or the signal has aborted. `prepare` runs again after each forced recovery, because the recovered
- * metadata may lack the topics that the worker had created.
+ * Resolves once `prepare` has succeeded, or the signal has aborted. `prepare` runs again whenever an operator has forced a recovery of the
+ * cluster, because the recovered metadata may lack the topics that the worker had created.
  * @param signal must abort when the worker closes
  */
 export async function prepareWorker(

@@ -5,8 +5,9 @@
 // For topics that match a pattern, `from` applies only while the group has no committed offsets at all. A match that lacks them afterwards
 // is newer than the group, even if this member has just started, so it is read from its beginning.
 //
-// A forced recovery can undo the initial commit. The log has grown since, so `from` must not be applied to it again. The member then starts
-// at the offsets that it remembers, but no later than where `from` pointed right after the recovery.
+// A *forced recovery*, by which an operator rebuilds a cluster from one surviving node, can undo the initial commit. The log has
+// grown since, so `from` must not be applied to it again. The member then starts at the offsets that it remembers, but no later than where
+// `from` pointed right after the recovery.
 import { fromWireError, type ResponseOf } from '../../formats/protocol/api.ts'
 import { commitPositions, fetchPositions } from '../../formats/protocol/groups.ts'
 import { type EpochPosition, type ErrorName, toVltavaError, VltavaError } from '../../model/errors.ts'
