@@ -100,9 +100,8 @@ interface Copy extends RecordCopy {
 export type TopicLookup = (call: Call, name: string) => Promise<TopicView | null>
 
 /**
- * Returns the records that are erased. It checks each record at its own position, and at the sources that its headers name. `searchErased`
- * is a generator that yields the queries for one source partition, and returns the erased copies. For a topic without a key index, no
- * request is sent, apart from those of `lookUp`.
+ * Returns the records that are erased. It checks each record at its own position, and at the sources that its headers name. For a topic
+ * without a key index, no request is sent, apart from those of `lookUp`.
  * @throws VltavaError if the leader of a partition does not respond within the call's timeout
  */
 export async function findErasedCopies(
@@ -199,6 +198,7 @@ async function findErased(
   await forEachConcurrently(groups, REQUESTS_IN_FLIGHT_MAX, async (group) => {
     const topic = indexed.get(group.topic)
     if (topic === undefined || group.partition >= topic.partitions.length) return
+    // This generator yields the queries for one source partition, takes their responses, and returns the erased copies.
     const search = searchErased(group)
     let step = search.next()
     while (!step.done) {

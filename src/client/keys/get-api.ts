@@ -108,6 +108,7 @@ export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
       return { topic, partition, broker: view.broker(readFrom) }
     return async () => {
       const fresh = await fetchFreshTopic(this.#context, lookup, [])
+      // A standby is a node that copies every partition, but is in no list of replicas.
       if (!view.broker(readFrom)?.isStandby) requireReplica(fresh, key, readFrom)
     }
   }

@@ -5,7 +5,7 @@
 // - in `#unrouted`, until the loop has chosen its broker;
 // - in `#waiting`, for metadata or for the end of a backoff;
 // - in the list of a broker, until a request takes its calls;
-// - in no list, while that request is in flight, or while a call's consistency token is checked against fresh metadata.
+// - in no list, while that request is in flight, or while a call that contradicts the cached metadata is checked against fresh metadata.
 
 import { WakeTimer } from '../../base/async/deadlines.ts'
 import { type Deferred, deferred } from '../../base/async/promises.ts'
@@ -284,6 +284,7 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
         this.#loop.dial(broker)
         return
       }
+      // Each wait replaces the one before: the linger of a small request, the gap before an extra request, and a quota's throttle.
       let notBeforeMs = hasAtLeast(state.queues, UNSPLIT_CALLS_MAX) ? nowMs : lingerEndMs
       if (state.requests.size >= REQUESTS_IN_FLIGHT)
         notBeforeMs = state.lastSentAtMs + extraRequestAfterMs(state.responseTimes)
