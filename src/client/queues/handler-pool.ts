@@ -85,7 +85,7 @@ export class HandlerPool {
     return Math.max(0, Math.min(this.concurrency - usedSlots, limit - this.startedCount) - this.waitingCount)
   }
 
-  /** Takes as many admitted deliveries as it has free slots, and returns the others to the broker. */
+  /** Takes the deliveries for which `admits` is true, as far as it has free slots, and returns the others to the broker. */
   offer(deliveries: readonly Delivery[], admits: (delivery: Delivery) => boolean): void {
     let { freeSlots } = this
     for (const delivery of deliveries) {
@@ -192,6 +192,7 @@ export class HandlerPool {
       this.waitingCount--
       if (delivery.status === 'open') this.#start(delivery, nowMs)
       else if (delivery.mayBeAbandoned) this.#abandonedCount--
+      // The node is queued in `#running` unless the handler has ended already, or was not started.
       if (!this.#slice.isQuick && delivery.node.isQueued && this.waitingCount > 0) {
         this.isStarting = true
         // Cheaper than Node's queueMicrotask, which creates an AsyncResource.

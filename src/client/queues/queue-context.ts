@@ -1,4 +1,5 @@
-// What the parts of a queue consumer share, and what it reports to its owner.
+// What the parts of a queue consumer share, and what it reports to the typed worker that owns it. A queue is a share group: its members
+// take single records under a lock, and acknowledge each by itself.
 
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'

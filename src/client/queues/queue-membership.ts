@@ -33,8 +33,8 @@ export class QueueMembership {
   hasJoined = false
   /**
    * Where the coordinator's log ended when it confirmed the subscription. Each heartbeat sends this position back, so that the coordinator
-   * can tell whether a forced recovery has lost the subscription. The queue then starts no later than at the first record that was written
-   * after the recovery.
+   * can tell whether a recovery of the cluster, forced by an operator, has lost the subscription. The queue then starts no later than at
+   * the first record that was written after the recovery.
    */
   #joinedAt: CoordinatorPosition | undefined
   /** The current series of failed heartbeats; null if the last heartbeat succeeded. */

@@ -97,8 +97,8 @@ interface Leader {
   /** Why a partition delivers none of its waiting records, according to the latest response. */
   blockage: Wait | null
   notBeforeMs: number
-  /** The number of the last acquiring fetch that went to this broker. */
-  lastTurn: number
+  /** `#acquiringFetchCount` at the last acquiring fetch that went to this broker, so that the brokers can be used in rotation. */
+  lastUsed: number
 }
 
 interface Candidate {
@@ -127,7 +127,7 @@ export class ShareFetcher {
   /** Set while a slot is free and records wait, but no handler starts. */
   #starved: { readonly sinceMs: number; readonly startedCount: number } | null = null
   #firstFetchAtMs: number | null = null
-  #turn = 0
+  #acquiringFetchCount = 0
   #isClosed = false
 
   constructor(
@@ -226,21 +226,26 @@ export class ShareFetcher {
     let next: Candidate | null = null
     for (const target of this.#partitions.targets) {
       const leader = this.#leaders.get(target.id)
-      if (leader?.hasLastAttempts && (next === null || leader.lastTurn < next.leader.lastTurn))
+      if (leader?.hasLastAttempts && (next === null || leader.lastUsed < next.leader.lastUsed))
         next = { leader, target }
     }
     if (!this.#gate.update(this.#gateMember, next !== null && this.#pool.freeSlots > 0, nowMs)) return
     const { leader, target } = next!
     if (!this.#canFetch(leader, nowMs)) return
-    leader.lastTurn = ++this.#turn
+    leader.lastUsed = ++this.#acquiringFetchCount
     // If the fetch fails, the broker gets no other turn until it responds again.
     leader.hasLastAttempts = false
     this.#lastAttempt = { leader, fetch: this.#send(leader, target, 1, 0, 'last-attempt') }
   }
 
   /**
-   * Sends the fetches that are due. A target gets a probe if it needs one. While slots are free, a target without records gets a watch.
-   * Among the targets of one priority that may have records, the one whose turn is longest ago gets a fetch for the free slots.
+   * Sends the fetches that are due. For each target, the first case that applies decides:
+   * 1. It needs a probe, and gets one unless one is in flight.
+   * 2. No slot is free. If its leader sets permits aside for this worker, a probe can tell it so.
+   * 3. It may have records, or is the only target and has no fetch in flight. It becomes a candidate, if it can take another fetch.
+   * 4. It has no fetch in flight, and gets a watch.
+   *
+   * Then one candidate gets a fetch for the free slots: the least recently used one, among those of the priority whose turn it is.
    */
   fetch(nowMs: number): void {
     const { targets, hasSingleLeader } = this.#partitions
@@ -318,8 +323,8 @@ export class ShareFetcher {
   }
 
   #acquire(candidates: readonly Candidate[], maxRecords: number): Fetch {
-    const { leader, target } = candidates.reduce((a, b) => (b.leader.lastTurn < a.leader.lastTurn ? b : a))
-    leader.lastTurn = ++this.#turn
+    const { leader, target } = candidates.reduce((a, b) => (b.leader.lastUsed < a.leader.lastUsed ? b : a))
+    leader.lastUsed = ++this.#acquiringFetchCount
     return this.#send(leader, target, maxRecords, this.#partitions.hasSingleLeader ? PARKED_WAIT_MS : 0)
   }
 
@@ -422,7 +427,7 @@ export class ShareFetcher {
         expectsFetch: false,
         blockage: null,
         notBeforeMs: 0,
-        lastTurn: 0,
+        lastUsed: 0,
       }
       this.#leaders.set(id, leader)
     }
@@ -449,6 +454,7 @@ export class ShareFetcher {
     return maxWaitMs > 0 && !this.#partitions.hasSingleLeader ? Math.max(1, this.#pool.freeSlots) : maxRecords
   }
 
+  /** With `maxRecords` and `maxWaitMs` both 0, the fetch is a probe. */
   #send(
     leader: Leader,
     target: FetchTarget,
@@ -528,8 +534,9 @@ export class ShareFetcher {
     if (target.key === leader.targetKey) leader.blockage = toWait(body, target, nowMs)
     // Pause before the next fetch if this one came back early and empty, although it should have brought records or waited. A fetch that
     // merely finds a leader drained causes no pause, because the watch that follows must not miss the next record.
-    const isInVain = body.hasMore || fetch.abandoned === 'last-attempt' ? maxRecords > 0 : maxWaitMs > 0
-    if (isInVain && payload.length === 0 && nowMs - sentAtMs < PARKED_WAIT_MS)
+    const wereRecordsWaiting = body.hasMore || fetch.abandoned === 'last-attempt'
+    const shouldHaveBroughtOrWaited = wereRecordsWaiting ? maxRecords > 0 : maxWaitMs > 0
+    if (shouldHaveBroughtOrWaited && payload.length === 0 && nowMs - sentAtMs < PARKED_WAIT_MS)
       leader.notBeforeMs = nowMs + emptyResponsePauseMs(response, nowMs - sentAtMs)
     if (response.pushes === undefined) return
     const window = { openedAtMs: nowMs, slots: fetch.windowRecords - recordCount }

@@ -1,6 +1,6 @@
 // A queue consumer's share session at one broker. It turns the records that a fetch has acquired into *deliveries*, one for each record
-// that a handler is to run on. It renews their locks until the `Acknowledger` has sent their verdicts, and aborts the handlers of a lock
-// that is lost.
+// that a handler is to run on. It renews their locks until the `Acknowledger` has sent their *verdicts* (accept, release, reject or
+// return), and aborts the handlers of a lock that is lost.
 //
 // A lock covers the records that one fetch acquired in one partition. It expires unless it is renewed, and the broker then delivers its
 // records again, unless that was their last attempt. A lock that may have expired is *in doubt*: no handler starts on its records until a
