@@ -167,10 +167,8 @@ export class TransactionPool {
   }
 
   #addLender(explicitId: string | null): ProducerLender {
-    if (
-      explicitId !== null &&
-      this.#lenders.size - Number(this.#lenders.has(null)) >= EXPLICIT_TRANSACTIONAL_IDS_MAX
-    ) {
+    const explicitIdCount = this.#lenders.size - Number(this.#lenders.has(null))
+    if (explicitId !== null && explicitIdCount >= EXPLICIT_TRANSACTIONAL_IDS_MAX) {
       const detail = `transaction: a client can use ${EXPLICIT_TRANSACTIONAL_IDS_MAX} values of transactionalId. The id names a producer, not a transaction: reuse it, or leave it out.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
