@@ -1,5 +1,9 @@
 // Finds the fields of a value that its schema hides from readers. A field that the output lacks counts as hidden, unless it is proven
-// that a transform passes it on: one to one, into a place of the output that no other field affects.
+// that a transform passes it on: one to one, into a place of the output that no other field affects. For example, a schema that
+// renames `user_id` to `userId` passes that field on, and one that turns `password` into its hash does not.
+//
+// A *place* is the path of one leaf of the output. The proof comes from *trials*, which run the schema on changed copies of the value: each
+// `yield` of a value returns the schema's result for it (schema-trial.ts).
 
 import { identityOf, isDigest, isMasked, isParsed } from './masking.ts'
 import { type Format, valueAt } from './schema-codecs.ts'
@@ -52,7 +56,11 @@ interface Evidence {
 }
 
 /**
- * `encoded` must be valid for the schema.
+ * Finds the hidden fields of `encoded`, which must be valid for the schema.
+ * 1. Getters show which fields the schema never reads. Those are needless.
+ * 2. Of the rest, the *suspects* are those that the output does not have at the same path.
+ * 3. Each field gets other values, to see which places of the output change with it.
+ * 4. A suspect that is not proven to be passed on is hidden. It is needless if the output is the same without it, and otherwise required.
  * @param isSuspect whether a field that the schema changes in its place must be proven to be passed on too
  */
 export function* findHiddenFields<Encoded>(
@@ -79,8 +87,8 @@ export function* findHiddenFields<Encoded>(
   )
   const isMoved = isWithin(moves)
   const all = leavesOf(rest).filter(({ value }) => value !== undefined)
-  const missing = fieldsOf(all.filter(isMoved))
-  if (missing.length === 0) return { needless, required: [] }
+  const suspectFields = fieldsOf(all.filter(isMoved))
+  if (suspectFields.length === 0) return { needless, required: [] }
 
   // Generated fields differ in every trial, so they tell nothing.
   const again = yield format.parse(encoded)
@@ -95,7 +103,7 @@ export function* findHiddenFields<Encoded>(
     }
     return tried
   }
-  const suspects = yield* tryFields(missing, 2)
+  const suspects = yield* tryFields(suspectFields, 2)
   const fields = [...suspects, ...(yield* tryFields(fieldsOf(all.filter((leaf) => !isMoved(leaf))), 1))]
   const sources = new Map<string, number>()
   for (const place of fields.flatMap(({ changed }) => changed))

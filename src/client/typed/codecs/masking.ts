@@ -1,5 +1,5 @@
 // Tells whether a schema's output still shows a text or a number of its input. One that only determines the output, as a password does its
-// hash, is as hidden as one that is dropped, and must not be stored.
+// hash, is as hidden as one that is dropped, and must not be stored. The tests are heuristics on the spelling of both values.
 import { toBase64 } from '../../../base/bytes.ts'
 import { groupBy } from '../../../base/collections.ts'
 import { isDate, isUint8Array } from '../../../base/type-checks.ts'
@@ -12,6 +12,13 @@ const CODE_NUMBER_MAX = 999
 const FILLERS = /[\p{L}\d]{24,}|\b[\da-f]{12,}\b|redacted/giu
 const CHANCE_LENGTH_MAX = 7
 
+/**
+ * Whether the output, given as its leaves, hides the value. '4242 4242 4242 4242' is masked in '**** 4242', but 'Ada Lovelace' is not in
+ * `{ first: 'Ada', last: 'Lovelace' }`. The first rule that applies decides:
+ * 1. Only a text or a number can be masked, and not if a leaf equals it apart from its spelling.
+ * 2. Unless the output is *blanked* by a hash, stars or "redacted", `hidesDigits` judges a number, and a short code is not masked.
+ * 3. The value is masked unless the output has all its letters and digits in a row, or each of its words.
+ */
 export function isMasked(value: unknown, output: Places): boolean {
   const shown = [...output.values()]
   if (typeof value === 'object' || typeof value === 'boolean' || value === undefined) return false
@@ -44,10 +51,12 @@ function hidesDigits(value: number, text: string): boolean {
   return value > CODE_NUMBER_MAX && (isEnd || !/\d|true|false/.test(text))
 }
 
+/** Whether the value has a type that schemas commonly parse from a text: a number, a bigint or a Date. */
 export function isParsed(value: unknown): boolean {
   return /number|bigint/.test(typeof value) || isDate(value)
 }
 
+/** Whether the value looks like a hash: bytes, or a text with a long run of letters and digits. */
 export function isDigest(value: unknown): boolean {
   return isUint8Array(value) || (typeof value === 'string' && /[\w+/.]{24}|(?=[a-z]*\d)\w{12}/i.test(value))
 }

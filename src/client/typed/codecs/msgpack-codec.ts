@@ -19,7 +19,6 @@ import {
 } from './schema-codecs.ts'
 
 /** Plain MessagePack that any language reads: no record extension, and undefined properties are left out, as in JSON. */
-// Plain MessagePack that any language reads: no record extension, and undefined properties are left out, as in JSON.
 const PACKR_OPTIONS = {
   useRecords: false,
   variableMapSize: true,
@@ -89,6 +88,7 @@ function rejectExtensions(bytes: Uint8Array): void {
     if (type === TIMESTAMP_TYPE) return 1 + length
     throw new TypeError(`the MessagePack extension type ${type} is not supported; write a codec for it`)
   }
+  // The bytes to skip after a marker, which is the first byte of a value and gives its type. Items have markers of their own.
   const payloadBytes = (marker: number): number => {
     if (marker < 0xa0 || marker >= 0xe0) return 0
     if (marker < 0xc0) return marker - 0xa0

@@ -189,7 +189,7 @@ export function withSchema<Encoded>(
   }
   const readNow = readerOf(schema, false)
   let isAsync = false
-  /** Without `given`, the format has converted the value. */
+  /** `given` is the caller's value. It is left out if the format has converted it, so that the schema gets what a consumer would parse. */
   const encodeValid = (encoded: Encoded, given?: unknown): MaybeAsync<Encoded> => {
     const note = given === undefined ? ` (after conversion by the ${name} codec)` : ''
     const input = note || isAsync ? parse(encoded) : given

@@ -1,6 +1,7 @@
 // Standard Schema cannot list a schema's fields or undo its transforms. So the client learns about a schema from *trials*: it runs the
 // schema on a changed copy of a value. A series of trials is a generator, so that one text serves synchronous and async schemas. Other
-// values in one field show the *effects* of that field on the output.
+// values in one field show the *effects* of that field on the output. A *leaf* is a part of a value without parts of its own, and a
+// *place* is the path of a leaf in the output.
 import { isPromiseLike, type MaybeAsync } from '../../../base/async/promises.ts'
 import { groupBy } from '../../../base/collections.ts'
 import { isDate } from '../../../base/type-checks.ts'
@@ -169,14 +170,15 @@ function otherValues(value: unknown): unknown[] {
   }
   if (isDate(value)) return [1, -1, 2, -2].map((days) => new Date(value.getTime() + days * DAY_MS))
   if (typeof value !== 'string') return [1, 2].map((bit) => (value as Uint8Array).map((byte) => byte ^ bit))
-  // The first sign and the last that counts take turns, so that an output of only one shows. A time may lose its fraction of a second.
-  const signs = [...value.matchAll(/(?<!:\d\d\.\d{0,9})[\p{L}\d]/gu)]
-  if (signs.length === 0) return [`${value}1`, `${value}2`]
-  const ends = [...new Set([signs[0]!, signs.findLast(([sign]) => /[1-9]/.test(sign)) ?? signs.at(-1)!])]
+  // Change the first character and the last significant one in turn, so that an output with only one of the two ends shows. Fractions of a
+  // second are left alone, because a time may lose them.
+  const chars = [...value.matchAll(/(?<!:\d\d\.\d{0,9})[\p{L}\d]/gu)]
+  if (chars.length === 0) return [`${value}1`, `${value}2`]
+  const ends = [...new Set([chars[0]!, chars.findLast(([char]) => /[1-9]/.test(char)) ?? chars.at(-1)!])]
   return [0, 1].flatMap((turn) =>
-    ends.map(({ 0: sign, index }) => {
-      const others = (/\d/.test(sign) ? '123' : /\p{Lu}/u.test(sign) ? 'ABC' : 'abc').replace(sign, '')
-      return value.slice(0, index) + others[turn] + value.slice(index + sign.length)
+    ends.map(({ 0: char, index }) => {
+      const others = (/\d/.test(char) ? '123' : /\p{Lu}/u.test(char) ? 'ABC' : 'abc').replace(char, '')
+      return value.slice(0, index) + others[turn] + value.slice(index + char.length)
     }),
   )
 }

@@ -4,7 +4,8 @@
 // are.
 //
 // The search costs further validations, so it is skipped where its result is known: if the output has the same contents as the input, apart
-// from conversions and new names that the search has met before.
+// from conversions and new names that the search has met before. A *conversion* is a change of one field's value, such as from an ISO text
+// to a Date. The search is a generator of *trials*: each `yield` of a value returns the schema's result for it (schema-trial.ts).
 import type { Clock } from '../../../base/clock.ts'
 import type { AnyCodec } from './codec.ts'
 import { findHiddenFields, onRead } from './hidden-fields.ts'
@@ -96,6 +97,10 @@ interface Sending<Encoded> {
   readonly nowMs: number
 }
 
+/**
+ * Adds this search to the topic's value codec, if that is a built-in one with a schema. `store` takes the first of these that works: the
+ * input, if `isKnown`; the output with the inputs that were stored before (`withKnownInputs`); the result of `searchParts`.
+ */
 export function withStoredForm(topicFormat: TopicFormat, clock: Clock): TopicFormat {
   const definition = definitionOf(topicFormat.value)
   if (definition?.schema === undefined) return topicFormat
@@ -114,6 +119,7 @@ export function withStoredForm(topicFormat: TopicFormat, clock: Clock): TopicFor
     }
     return place
   }
+  // Notes the conversions and the new names for which the search has stored the input, so that `isKnown` accepts them from now on.
   const remember = ({ format, encoded, input, output }: Sending<Encoded>, stored: Encoded): void => {
     const parsed = format.parse(stored)
     for (const { path, before, after } of differences(input, output)) {
@@ -161,6 +167,7 @@ function isKnown(input: unknown, output: unknown, place: Place | undefined): boo
     return true
   }
   if (isTime(input) || ArrayBuffer.isView(input)) return isSameLeaf(input, output)
+  // The output's fields less the input's. A field that the schema has added, such as a default, needs the search.
   let surplus = 0
   for (const key in input) {
     const field = (input as Fields)[key]
@@ -253,6 +260,9 @@ function* tryCandidate<Encoded>(
 
 /**
  * Searches part by part. Returns `encoded` itself if the input is stored as it came.
+ * 1. Each round stores every part as its best candidate. The parts that are blamed for a wrong output move on to their next one.
+ * 2. Added parts that the schema ignores are removed, and so are the fields that it hides. If it needs a hidden one, the value is refused.
+ * 3. Readers compute the parts that are not stored. The value is refused if those vary between trials, or may come from the clock.
  * @param steady the names of the fields that readers have been seen to compute alike
  * @throws ValidationError if no stored value is right
  */

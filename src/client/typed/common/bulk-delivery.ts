@@ -10,7 +10,7 @@ import { type OutgoingRecord, RECORD_OPTION_NAMES } from '../codecs/record-encod
 
 type Given = OutgoingRecord<unknown, unknown>
 
-/** The records of one `sendAll` call, on their way to one engine. */
+/** The records of one `sendAll` call. They all go the same way: to a producer, to a transaction or, if they have ids, as appends. */
 export interface Bulk<Result> {
   /** Checks and encodes the call's next record. */
   add(record: Given): MaybeAsync<ProducerRecord>

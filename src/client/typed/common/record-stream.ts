@@ -225,12 +225,14 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
     }
   }
 
+  /** Takes the outcome of a slow record first, then the rest of the current batch, and then the next batch. null ends the loop. */
   async #next(): Promise<AnyRecord | null> {
     for (;;) {
       const slowRecord = this.#slowRecord
       this.#slowRecord = null
       const record = slowRecord === null ? this.#nextInBatch() : await slowRecord
       if (record !== null) return record
+      // A slow record was skipped, or `#nextInBatch` has just met one.
       if (slowRecord !== null || this.#slowRecord !== null) continue
       if (this.#cursor === null && this.#unreadEnds?.size === 0) return null
       if (this.#consumer.isClosed) return this.#endEarly()

@@ -66,6 +66,7 @@ export async function* followJobs<Value, Key>(
   checkGroupId(queue)
   const key = await keys.keyBytesOf(options.key, keys.limitsOf({}, 'followJobs'))
   const stream = read({ keys: [options.key], from, signal })
+  // `collect` adds each job that the stream brings. The loop below polls these jobs, and removes those that have ended.
   const followed = new Set<Followed<Value>>()
   const sleeper = new InterruptibleSleep(context.environment.clock)
   const collect = async (): Promise<void> => {
@@ -81,6 +82,7 @@ export async function* followJobs<Value, Key>(
     while (!sleeper.isStopped) {
       try {
         yield* changesOf(context, followed, queue, key, signal)
+        // A job that has arrived during this poll gets its first status without a pause.
         if ([...followed].some(({ last }) => last === null)) continue
       } catch (thrown) {
         const error = toVltavaError(thrown)
@@ -96,6 +98,7 @@ export async function* followJobs<Value, Key>(
   }
 }
 
+/** Polls each followed job once, and yields those whose state or attempt is new. */
 async function* changesOf<Value>(
   context: ClientContext,
   followed: Set<Followed<Value>>,

@@ -60,7 +60,8 @@ export async function describeResultsTopic(
 ): Promise<{ readonly isCompacted: boolean }> {
   const remedy = 'Results need a topic that was created with { keyIndex: true }.'
   const [topic] = (await fetchMetadata(call, [name])).topics
-  if (topic?.error !== null) {
+  const isVisible = topic?.error === null
+  if (!isVisible) {
     // This waits for a topic that is just being created.
     await fetchTopic(call, name).catch((thrown: unknown) => {
       const cause = toVltavaError(thrown)

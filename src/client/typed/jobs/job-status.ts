@@ -2,7 +2,7 @@
 //
 // A job that has failed for good becomes a dead letter. Replaying that letter copies it into the queue's retry topic, where the copy, a
 // *replay*, runs as a job of its own. So for a failed job, this file also looks for its replays and its dead letter, and reports what
-// became of those.
+// became of those. A letter is *pending* until it is replayed or skipped.
 
 import { fromByteString } from '../../../base/bytes.ts'
 import { groupBy } from '../../../base/collections.ts'
@@ -28,8 +28,8 @@ import { ID_OPTION } from '../keys/key-options.ts'
 import { findLetter, findReplays } from './job-copies.ts'
 
 /**
- * The time limit of the search for a job's dead letter. It only adds details to a status, and can be slow, because a leader's first search
- * reads all pending letters.
+ * The time limit of the search for a job's dead letter where it only adds details to a status. It can be slow, because a leader's first
+ * search reads all pending letters.
  */
 const LETTER_SEARCH_MAX_MS = 5_000
 
@@ -99,6 +99,14 @@ const UNKNOWN: JobStatus = {
   receipt: null,
 }
 
+/**
+ * Returns the status of the job, or of the replay that stands for it. The first case that applies decides:
+ * 1. The topic has no record of the job, or the job is unfinished or has succeeded: its own status.
+ * 2. A replay is unfinished: the latest such replay. A letter can be replayed twice, so a later replay may have ended before it.
+ * 3. The job is cancelled: its own status.
+ * 4. The job has replays, which have all ended: the latest. If that is cancelled but a dead letter is still pending, the job has failed.
+ * 5. Otherwise the job has failed or its outcome is unknown: its own status, which a pending dead letter completes.
+ */
 export async function findJob(call: Call, query: JobQuery): Promise<FoundJob> {
   const { queue } = query
   const found = await fetchStatus(call, queue, query.job)
@@ -106,8 +114,7 @@ export async function findJob(call: Call, query: JobQuery): Promise<FoundJob> {
   // A job that was cancelled can have replays from before a reset of its queue.
   if (receipt === null || isUnfinished(state) || state === 'succeeded') return found
   const replays = await fetchReplayStates(call, queue, await listReplays(call, query, receipt))
-  // Describe the latest unfinished replay: a letter can be replayed twice, so the latest replay may end before an earlier one. If all have
-  // ended, describe the latest, unless the job itself is cancelled.
+  // The replay of case 2 or 4.
   const described =
     replays.findLast((one) => isUnfinished(one.state)) ?? (state === 'cancelled' ? undefined : replays.at(-1))
   const otherReplays = replays
@@ -121,13 +128,14 @@ export async function findJob(call: Call, query: JobQuery): Promise<FoundJob> {
     if (status.state !== 'cancelled') return { ...replay, status, otherReplays }
     // A job that still has a pending dead letter is not cancelled, because the next replay of the dead letters would deliver it.
     const failure = await findFailure(call, query, receipt, call.remainingMs)
+    // This search decides between `cancelled` and `failed`, so an error that a retry can cure fails the lookup.
     if (failure instanceof VltavaError && failure.retriable) throw failure
-    return failure === null || failure instanceof VltavaError
-      ? { ...replay, status, otherReplays }
-      : { ...found, status: { ...status, ...failure }, otherReplays: [...otherReplays, described.address] }
+    if (failure === null || failure instanceof VltavaError) return { ...replay, status, otherReplays }
+    return { ...found, status: { ...status, ...failure }, otherReplays: [...otherReplays, described.address] }
   }
   if (state === 'cancelled') return { ...found, otherReplays }
   if (state === 'failed' && lastError !== null) return found
+  // The job's own status is true without its letter, only less complete. So this search gets little time, and its errors are ignored.
   const failure = await findFailure(
     call,
     query,
@@ -138,7 +146,7 @@ export async function findJob(call: Call, query: JobQuery): Promise<FoundJob> {
   return { ...found, status: { ...found.status, ...failure } }
 }
 
-/** What the job's pending dead letter reports; null if it has none. */
+/** What the job's pending dead letter reports; null if it has none, or the error of the search. */
 function findFailure(
   call: Call,
   { client, queue }: JobQuery,
@@ -199,8 +207,7 @@ export async function fetchStatus(call: Call, queue: string, job: JobId | JobAdd
     // Offsets are used again after a topic was recreated, or has lost records.
     const isOtherJob =
       isAddress &&
-      ((topicIdOf(job) ?? id.topicId) !== id.topicId ||
-        (job.timestampMs ?? record?.timestampMs) !== record?.timestampMs)
+      (differsIfGiven(topicIdOf(job), id.topicId) || differsIfGiven(job.timestampMs, record?.timestampMs))
     const status = isOtherJob ? UNKNOWN : toStatus(call, target, { ...jobs[0]!, id: request.id ?? storedId })
     const location = {
       topic: target.topic,
@@ -209,6 +216,10 @@ export async function fetchStatus(call: Call, queue: string, job: JobId | JobAdd
     }
     return { status, location, sendId: isOtherJob ? null : sendId, hasQueue }
   })
+}
+
+function differsIfGiven(given: unknown, actual: unknown): boolean {
+  return given !== undefined && given !== null && given !== actual
 }
 
 /** The metadata is fetched anew, because the topic may have been recreated with other partitions. */
@@ -224,7 +235,8 @@ async function listReplays(
   job: NonNullable<JobStatus['receipt']>,
 ): Promise<JobAddress[]> {
   const [retryTopic] = (await fetchMetadata(call, [retryTopicName(job.topic, queue)])).topics
-  if (retryTopic?.error !== null) return []
+  const isVisible = retryTopic?.error === null
+  if (!isVisible) return []
   const replays = await attemptWithin(call, call.remainingMs, (_, signal) =>
     findReplays({ client, queue, signal }, job),
   )

@@ -69,7 +69,7 @@ export class KeyUpdate {
    * (KEY-05).
    */
   #hasUnknownRound = false
-  /** The first such round. Later ones share its call number, so that its record counts as this call's. */
+  /** The first such round. Later ones share its call number, a random number in the batch by which its record counts as this call's. */
   #earlier: AppendItem | undefined
 
   constructor(topic: TopicKeys, change: (value: unknown) => unknown, options: UpdateOptions) {
@@ -99,7 +99,7 @@ export class KeyUpdate {
   /** A client's updates of one key take turns, since n at once would take n * n / 2 rounds. */
   async #runInTurn(givenKey: unknown): Promise<UpdateResult> {
     const { lastUpdates } = this.#topic.client.keys
-    const { key, earlierAppends } = await this.#passLine(givenKey)
+    const { key, earlierAppends } = await this.#encodeKeyInOrder(givenKey)
     const name = `${this.#topic.format.topic}/${toByteString(key)}`
     const earlier = lastUpdates.get(name)
     const ended = deferred<void>()
@@ -123,7 +123,7 @@ export class KeyUpdate {
    * Encodes the key, and waits for the client's earlier writes of that key. Later writes must not wait for the update, because its function
    * may make such writes and await them.
    */
-  #passLine(
+  #encodeKeyInOrder(
     givenKey: unknown,
   ): Promise<{ readonly key: Uint8Array; readonly earlierAppends: Promise<unknown> | null }> {
     const { client, format } = this.#topic
@@ -169,7 +169,8 @@ export class KeyUpdate {
       if (result.code !== 'CONDITION_FAILED') throw result
       this.#hasUnknownRound ||= !result.definite
       if (!result.definite) this.#earlier ??= item
-      // A conflict is reported when the winner commits. Against a writer that never pauses, only an immediate retry can win.
+      // A conflict is reported when the winner commits. Against a writer that never pauses, only an immediate retry can win. So half of
+      // the retries have no pause.
       const pauseMs = random.below(2) * random.below(Math.min(CONFLICT_BACKOFF_MAX_MS, 4 * 2 ** round))
       if (round === attempts || clock.monotonicMs() + pauseMs >= item.limits.deadlineMs) {
         const detail = `update: other writers changed the key in each of ${round} attempts. Raise "attempts" and "timeout", or use fewer writers. ${result.message}`

@@ -1,5 +1,7 @@
 // Encodes what the function of an `update` returns. The result replaces the stored value, so the update is refused if that would lose data
 // which the function never saw, or if readers would get something other than the result.
+//
+// The checks are generators of *trials*: each `yield` of a value returns the schema's result for it (../codecs/schema-trial.ts).
 import { isDate, toStringTag } from '../../../base/type-checks.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { ProducerRecord } from '../../common/records.ts'
@@ -71,7 +73,12 @@ export async function encodeUpdate(
   return await encode(input)
 }
 
-/** Returns the value to encode. If that is invalid, its encoding reports why. */
+/**
+ * Returns the value to encode, or the problem for which the update is refused. If the value is invalid, its encoding reports why.
+ * 1. The stored value must have no fields that the schema hides from the function. `current` is what the function has seen of it.
+ * 2. Readers must get the result back from one of its forms (`inputsOf`), and it must not overwrite a field with a less exact value.
+ * 3. If no form works, and the schema refuses `current` for the same reasons as the result, it does not accept its own output.
+ */
 function* checkResult(
   format: CodecDefinition['format'],
   stored: Uint8Array | null,
@@ -100,12 +107,12 @@ function* checkResult(
     const changed = differences(result, reading.value).filter(
       (one) => !isIntended(one, current, reading.value),
     )
-    // Another form of a time counts only if readers get that time from it.
     if (changed.length === 0 && overwritten.length > 0)
       return {
         problem: `the schema gives the function a fallback or a less exact value than is stored, which would overwrite the stored one: ${describePaths(overwritten)}. Use a schema that reads the field as it is stored, such as z.string(), or set the field to another value`,
       }
     if (changed.length === 0) return { input, problem: null }
+    // Only the result as it came is refused for a change. A form with converted times that fails just leads to the next form.
     if (input === result)
       return {
         problem: `the schema would transform the function's result a second time, so readers would get something else for ${describePaths(changed.map(({ path }) => path))}. Use a schema without that transform, and convert the value in your own code`,

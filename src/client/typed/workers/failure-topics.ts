@@ -1,5 +1,5 @@
 // Names and creates the two topics that a worker needs for failed records. A record that has failed its last attempt goes to the
-// dead-letter topic. A replay copies dead letters to the retry topic, which only this worker's group reads, unless it has `toSource`.
+// dead-letter topic. By default, a replay copies dead letters to the retry topic, which only this worker's group reads.
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../../model/limits.ts'
 import { deadLetterTopicName, retryTopicName } from '../../../model/queues/dead-letter-format.ts'

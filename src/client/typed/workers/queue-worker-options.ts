@@ -1,4 +1,5 @@
-// The options of `topic.work()`, and their translation into what the worker asks of its share group.
+// The options of `topic.work()`, and their translation into what the worker asks of its queue (a share group). Some options, such as
+// `retry`, make up the queue's *policy*, which all its workers share. A *source* is a topic whose jobs the worker takes.
 import { isDate } from '../../../base/type-checks.ts'
 import type { Duration } from '../../../base/units.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -230,7 +231,7 @@ export interface ResolvedQueueWorkerOptions extends Resolved {
   readonly group: string
   /** The topics of the worker, the most urgent first. */
   readonly topics: readonly string[]
-  /** How the worker joins a queue that has these topics. */
+  /** What the worker sends when it joins. `stored` has the topics that the queue has already, with their policies. */
   readonly plan: (
     stored: ReadonlyMap<string, StoredTopic>,
   ) => QueueTerms & { readonly sources: readonly QueueSource[] }
@@ -251,6 +252,7 @@ export function resolveQueueWorkerOptions(
     throw invalid(
       `the worker reads "${results.name}", so it would get its own results as jobs. Give results another topic.`,
     )
+  // The worker of `vltava consume --queue` sets no policy, and has no dead-letter or retry topics.
   const hasNoPolicy = WITHOUT_POLICY in given
   const toSources = (stored: ReadonlyMap<string, StoredTopic>): readonly QueueSource[] =>
     topics.map((topic) => {
@@ -262,6 +264,7 @@ export function resolveQueueWorkerOptions(
   const leftOut = leftOutOptions(given)
   const plan: ResolvedQueueWorkerOptions['plan'] = (stored) => {
     const sources = toSources(stored)
+    // An empty name means that failed jobs are discarded.
     const deadLetterTopic = sources[0]?.failureTopics?.deadLetter ?? ''
     const requested = withEffectiveValues({ ...stated, deadLetterTopic }, leftOut, stored.get(topics[0]!))
     return {
