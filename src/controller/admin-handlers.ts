@@ -241,7 +241,10 @@ function addReassignmentHandlers(handle: HandleWithVoter): void {
   )
 }
 
-/** Decommissions brokers, changes standbys (ADR 111), and moves the whole cluster to other nodes (ADR 116). */
+/**
+ * Decommissions brokers, changes standbys, and moves the whole cluster to other nodes (ADR 116). A standby is a node that copies the whole
+ * cluster for disaster recovery (ADR 111). A cordoned broker gets no new replicas.
+ */
 function addNodeHandlers(handle: HandleWithVoter, { clock, log, nodeId: ownId }: ControllerContext): void {
   handle(cordonBroker, async ({ controller }, { body: { timeoutMs, ...request } }) => {
     const body = await controller.runNonIdempotent(
@@ -273,13 +276,14 @@ function addNodeHandlers(handle: HandleWithVoter, { clock, log, nodeId: ownId }:
   handle(moveCluster, async (voter, { body: { nodeIds, timeoutMs } }) => {
     const { controller } = voter
     await controller.disks.measure(partitionsToCopy(controller.image, nodeIds))
-    let records = 0
+    let recordCount = 0
     const body = await controller.run((context) => {
       const decision = decideMoveStep(context, nodeIds, moveFacts(voter, context.image))
-      records = decision.records.length
+      recordCount = decision.records.length
       return decision
     }, timeoutMs)
-    if (records > 0) log.info('cluster-move-step', { nodeIds, stage: body.progress.stage, records })
+    if (recordCount > 0)
+      log.info('cluster-move-step', { nodeIds, stage: body.progress.stage, records: recordCount })
     return { body }
   })
   handle(describeStandbys, ({ controller }) => {

@@ -1,6 +1,8 @@
 // The active controller's handlers for the requests of brokers: registration, heartbeats, fetches of the metadata log, ISR changes, and
 // what their coordinators and the object store need. The broker id comes from the authenticated connection, so that no broker can speak for
 // another (SEC-33).
+//
+// `unlessInConflict` refuses a broker that has applied metadata which this controller's log lacks, as after a start on an old disk.
 
 import {
   type AlterPartitionResult,
@@ -54,6 +56,7 @@ import { OFFSETS_TOPIC } from '../model/group-names.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
 import { lastPositionOf } from '../model/metadata-lineage.ts'
 import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../model/topic-name.ts'
+import type { BrokerSessions } from './broker-sessions.ts'
 import type { Controller, DecideCommand } from './controller.ts'
 import { peerIdentity } from './controller-context.ts'
 import type { HandleWithVoter, Voter } from './voter.ts'
@@ -62,7 +65,6 @@ type IsrRequest = RequestOf<typeof alterPartition>
 /** The latest AlterPartition request of each broker. */
 type LastIsrRequests = Map<NodeId, Pick<IsrRequest, 'brokerEpoch' | 'sequence'>>
 
-/** `unlessInConflict` refuses a broker that has applied metadata which this controller's log lacks. */
 export function addBrokerHandlers(handle: HandleWithVoter): void {
   const lastIsrRequests: LastIsrRequests = new Map()
   handle(registerBroker, (voter, call) =>
@@ -166,9 +168,8 @@ async function register(voter: Voter, { body, connection }: Call<typeof register
 }
 
 /**
- * Renews the broker's session, and commits what its report changes, such as its fencing. The same batch finalizes an upgrade, if
- * that is due. A standby gets the controller's clock, by which its next report is dated. `logConflicts` names partitions whose leader
- * lacks records of another replica. The controller can then stop the partition and compare the logs.
+ * Handles a heartbeat in three steps: it records the report in memory, commits the changes that follow from it, and adds the controller's
+ * own requests to the response. `sessions` is null on an inactive controller, where `controller.run` fails with NOT_CONTROLLER.
  */
 async function heartbeat(voter: Voter, { body, connection }: Call<typeof brokerHeartbeat>) {
   const { controller, replicaAdjuster, staticDefaults } = voter
@@ -179,31 +180,49 @@ async function heartbeat(voter: Voter, { body, connection }: Call<typeof brokerH
   sessions?.recordBrokerRequest(identity, connection)
   sessions?.heartbeat({ brokerId, brokerEpoch: body.brokerEpoch }, body)
   replicaAdjuster.onHeartbeat(brokerId, body)
-  // A broker in a controlled shutdown may exit only once the others have applied the metadata that moves its leaders away.
-  const appliedByOthers = sessions?.minAppliedOffsetExcluding(brokerId) ?? 0
-  const isIncarnationRunning = (id: IncarnationId): boolean => sessions?.isAlive(id) ?? false
-  const decide: DecideCommand<ResponseOf<typeof brokerHeartbeat>> = (context) => {
-    const decision = decideHeartbeat(context, { ...body, brokerId, appliedByOthers, isIncarnationRunning })
-    // A heartbeat may report a bad disk or unreachable peers, which requires moving partition leaders. If this heartbeat
-    // already produces metadata records, the move is left to the next heartbeat.
-    const { records } =
-      sessions === null || decision.records.length > 0 ? decision : sessions.leaderHandover.decide(context)
-    return {
-      records: [...records, ...autoFinalizeRecords(context, voter.context.settings.autoFinalize)],
-      // A broker of 0.6.0 makes no follower wait for a comparison unless `comparesLogs` is set.
-      response: body.logConflicts ? { ...decision.response, comparesLogs: true } : decision.response,
-    }
-  }
-  // The defaults are proposed first, so that a broker that this heartbeat unfences never serves without them.
-  const adoption = staticDefaults.onHeartbeat(brokerId, body)
-  const response = controller.run(decide)
-  if (adoption !== null) await Promise.all([adoption, response])
-  const decided = { ...(await response), ...(sessions?.health.needsMoreWitnesses && { probesPeers: true }) }
+
+  const command = heartbeatCommand(voter, sessions, brokerId, body)
+  // The topic defaults from the brokers' configurations are proposed first, so that a broker that this heartbeat unfences never serves
+  // without them.
+  const defaultsCommitted = staticDefaults.onHeartbeat(brokerId, body)
+  const committed = controller.run(command)
+  if (defaultsCommitted !== null) await Promise.all([defaultsCommitted, committed])
+
+  // If only one broker reports another as unreachable, `probesPeers` asks each broker to test its links, to show whose fault that is.
+  const response = { ...(await committed), ...(sessions?.health.needsMoreWitnesses && { probesPeers: true }) }
+  // A standby, which copies the cluster for disaster recovery, gets the controller's clock to date its next report.
   return {
-    body: body.standby && sessions ? { ...decided, controllerTime: sessions.controllerTime } : decided,
+    body: body.standby && sessions ? { ...response, controllerTime: sessions.controllerTime } : response,
   }
 }
 
+/**
+ * The command that commits what a heartbeat changes, such as the broker's fencing. If it changes nothing, the command instead moves leaders
+ * away from brokers with a bad disk or unreachable peers. In both cases, the same batch finalizes an upgrade if that is due.
+ */
+function heartbeatCommand(
+  voter: Voter,
+  sessions: BrokerSessions | null,
+  brokerId: NodeId,
+  body: RequestOf<typeof brokerHeartbeat>,
+): DecideCommand<ResponseOf<typeof brokerHeartbeat>> {
+  // A broker in a controlled shutdown may exit only once the others have applied the metadata that moves its leaders away.
+  const appliedByOthers = sessions?.minAppliedOffsetExcluding(brokerId) ?? 0
+  const isIncarnationRunning = (id: IncarnationId): boolean => sessions?.isAlive(id) ?? false
+  return (context) => {
+    const decision = decideHeartbeat(context, { ...body, brokerId, appliedByOthers, isIncarnationRunning })
+    const mayMoveLeaders = sessions !== null && decision.records.length === 0
+    const { records } = mayMoveLeaders ? sessions.leaderHandover.decide(context) : decision
+    return {
+      records: [...records, ...autoFinalizeRecords(context, voter.context.settings.autoFinalize)],
+      // `logConflicts` names partitions whose leader lacks records of another replica, so that the controller compares their logs. A broker
+      // of 0.6.0 makes no follower wait for that unless `comparesLogs` is set.
+      response: body.logConflicts ? { ...decision.response, comparesLogs: true } : decision.response,
+    }
+  }
+}
+
+/** Long-polls the committed metadata log. If the entries have been compacted, the response names the snapshot to fetch instead. */
 async function readMetadata({ controller, context }: Voter, call: Call<typeof fetchMetadata>) {
   const { body, connection } = call
   const { committedLog, activeTerm } = controller
@@ -217,8 +236,9 @@ async function readMetadata({ controller, context }: Voter, call: Call<typeof fe
       `Metadata offset ${fromOffset} is outside of the log, which has 1 to ${committedLog.lastOffset}.`,
     )
   }
-  // The broker says how many of the entries before `fromOffset` were empty, as the first entry of each term is. A controller on an old
-  // copy of its disk can have lost those entries, and used their offsets for records. The response then starts at those records.
+  // `emptyEntries` counts the entries just before `fromOffset` that had no records when the broker got them, like the first of each term.
+  // `unlessInConflict` does not check those. A controller on an old copy of its disk can have lost them, and used their offsets for
+  // records. The response then starts at those records, `firstOffset`, which is otherwise undefined.
   const firstOffset = committedLog.firstWithRecords(fromOffset - (body.emptyEntries ?? 0), fromOffset)
   if (firstOffset === undefined) await committedLog.waitForEntries(fromOffset, body.maxWaitMs)
   if (controller.activeTerm !== activeTerm) throw controller.notControllerError()

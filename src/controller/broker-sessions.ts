@@ -7,6 +7,7 @@
 // fencing. Sessions are only in memory, so each new active controller begins them anew.
 //
 // An incarnation is one run of a broker's process. A broker that restarts keeps its id, but has a new incarnation id and broker epoch.
+// A standby is a broker that only copies the cluster for disaster recovery, and leads no partition.
 
 import { setTimerAfterIo } from '../base/async/deadlines.ts'
 import { ThresholdWaiters } from '../base/async/waiting.ts'
@@ -114,29 +115,27 @@ export class BrokerSessions {
    * Notes that an incarnation has sent a request, and watches the connection on which it came. If the connection of the latest request
    * closes, the broker's grace period begins. A request on another connection cancels the grace period.
    */
-  recordBrokerRequest(peer: PeerIdentity, lastRequestConnection: Connection): void {
+  recordBrokerRequest(peer: PeerIdentity, connection: Connection): void {
     const { nodeId, incarnationId } = peer
     const lastRequestAtMs = this.#options.clock.monotonicMs()
     const known = this.#activityByIncarnation.get(incarnationId)
     const activity = known ?? {
-      lastRequestConnection,
+      lastRequestConnection: connection,
       lastRequestAtMs,
       openConnections: new Set<Connection>(),
     }
     activity.lastRequestAtMs = lastRequestAtMs
-    if (known?.lastRequestConnection === lastRequestConnection) return
-    activity.lastRequestConnection = lastRequestConnection
+    if (known?.lastRequestConnection === connection) return
+    activity.lastRequestConnection = connection
     this.#activityByIncarnation.set(incarnationId, activity)
     if (this.#unfencedBrokers.get(nodeId)?.incarnationId === incarnationId) this.#liveness.onReconnect(nodeId)
-    if (activity.openConnections.has(lastRequestConnection)) return
-    activity.openConnections.add(lastRequestConnection)
-    lastRequestConnection.onClose(() => {
-      activity.openConnections.delete(lastRequestConnection)
-      if (
-        this.#stopped ||
-        this.#activityByIncarnation.get(incarnationId)?.lastRequestConnection !== lastRequestConnection
-      )
-        return
+    if (activity.openConnections.has(connection)) return
+    activity.openConnections.add(connection)
+    connection.onClose(() => {
+      activity.openConnections.delete(connection)
+      if (this.#stopped) return
+      const latest = this.#activityByIncarnation.get(incarnationId)?.lastRequestConnection
+      if (latest !== connection) return
       if (this.#registeredBrokers.get(nodeId)?.incarnationId !== incarnationId)
         this.#activityByIncarnation.delete(incarnationId)
       if (this.#unfencedBrokers.get(nodeId)?.incarnationId !== incarnationId) return

@@ -61,20 +61,20 @@ function crowdedPartitions(image: ClusterImage, health: Health): Record<'rack' |
   const found = { rack: [] as string[], host: [] as string[] }
   if (!offersChoice(topology)) return found
   const counts = sharesOf(image).replicas
-  const open = new Set(
+  const eligible = new Set(
     brokers
       .filter((broker) => isBrokerActive(broker) && mayTakeReplicas(broker))
       .map(({ brokerId }) => brokerId),
   )
-  const usable = [...open].filter(
+  const withFreeCapacity = [...eligible].filter(
     (id) => !health.isDiskFull(id) && counts.total(id) < replicaLimit(health.replicasMax, id),
   )
   for (const { topic, partition } of partitionsOf(image)) {
     if (!mayMove(partition)) continue
     const synchronous = nonObserverReplicas(partition)
     const gain = bestSpreadGain(topology, synchronous, {
-      movable: synchronous.filter((id) => open.has(id)),
-      targets: usable.filter((id) => !partition.observers.includes(id)),
+      movable: synchronous.filter((id) => eligible.has(id)),
+      targets: withFreeCapacity.filter((id) => !partition.observers.includes(id)),
     })
     if (gain > 0) found[isRackGain(gain) ? 'rack' : 'host'].push(topic.name)
   }
@@ -120,6 +120,7 @@ function shortList(names: readonly (string | number)[]): string {
 export function* brokerProblems(image: ClusterImage, health: BrokerHealth): Iterable<NodeFinding> {
   for (const { brokerId, url } of ordinaryBrokers(image).filter(isBrokerActive)) {
     if (health.isStarved(brokerId)) yield starvedFinding(brokerId)
+    // The witnesses are the brokers that cannot reach this one.
     const witnesses = health.witnessesAgainst(brokerId)
     if (witnesses.length === 0) continue
     const who = witnesses.length === 1 ? 'Broker' : 'Brokers'

@@ -50,6 +50,7 @@ export class DiskSurvey implements DiskFacts {
     this.#reports.set(brokerId, disk)
   }
 
+  /** A broker is sidelined while it leaves its work to others, because its disk is much worse than theirs. */
   reportOf(brokerId: NodeId): DiskReport | undefined {
     const report = this.#reports.get(brokerId)
     const isSidelined = Boolean(this.#controller.sessions?.health.sidelined(brokerId))
@@ -61,8 +62,9 @@ export class DiskSurvey implements DiskFacts {
   }
 
   /**
-   * Measures the partitions that are to gain replicas, those that reassignments are copying, and the room of all brokers.
-   * @param maxAgeMs spares the wanted partitions whose sizes are not older than this
+   * Asks the brokers for their free space, and for the sizes of the partitions that are to gain replicas (`wanted`) or that reassignments
+   * are copying. It asks nothing if `wanted` is empty, or has only the internal topics of coordinators.
+   * @param maxAgeMs a wanted partition whose sizes are younger than this is not measured again
    */
   async measure(wanted: readonly TopicAndPartitionImage[], maxAgeMs = 0): Promise<void> {
     const { image } = this.#controller
@@ -72,21 +74,24 @@ export class DiskSurvey implements DiskFacts {
     if (wanted.every(({ topic }) => isCoordinatorTopic(topic.name))) return
     const isDue = (target: TopicAndPartitionImage): boolean =>
       measuredAtMs - (this.#sizes.get(keyOf(target))?.measuredAtMs ?? Number.NEGATIVE_INFINITY) >= maxAgeMs
-    const copied = [...partitionsOf(image)].filter(({ partition }) => addingReplicas(partition).length > 0)
+    const beingCopied = [...partitionsOf(image)].filter(
+      ({ partition }) => addingReplicas(partition).length > 0,
+    )
     const targets = [
-      ...new Map([...wanted.filter(isDue), ...copied].map((one) => [keyOf(one), one])).values(),
+      ...new Map([...wanted.filter(isDue), ...beingCopied].map((one) => [keyOf(one), one])).values(),
     ]
-    const found = new Map(targets.map((target) => [keyOf(target), new Map<NodeId, number>()]))
+    const sizesByPartition = new Map(targets.map((target) => [keyOf(target), new Map<NodeId, number>()]))
     await Promise.all(
       ordinaryBrokers(image)
         .filter(isBrokerActive)
         .map(async (broker) => {
           const hosted = targets.filter(({ partition }) => partition.replicas.includes(broker.brokerId))
           for (const [i, bytes] of (await this.#ask(broker, hosted)).entries())
-            if (bytes !== null && i < hosted.length) found.get(keyOf(hosted[i]!))!.set(broker.brokerId, bytes)
+            if (bytes !== null && i < hosted.length)
+              sizesByPartition.get(keyOf(hosted[i]!))!.set(broker.brokerId, bytes)
         }),
     )
-    for (const [key, byBroker] of found)
+    for (const [key, byBroker] of sizesByPartition)
       if (byBroker.size > 0) this.#sizes.set(key, { measuredAtMs, byBroker })
   }
 

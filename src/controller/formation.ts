@@ -29,7 +29,10 @@ import type { HardStateFile } from './raft-log-store.ts'
 
 /** Maximum backoff between polls of the other voters, and thus the bootstrap delay after the last node has started. */
 const BACKOFF_MAX_MS = 500
-/** How long a node waits for `Callers` before it founds a cluster. Nodes redial a voter at least once a second. */
+/**
+ * How long a node waits before it founds a cluster. If a member of an existing cluster connects meanwhile (`callers`), it founds none.
+ * Nodes redial a voter at least once a second.
+ */
 const CALLER_WAIT_MS = 1_500
 const WARNING_INTERVAL_MS = 10_000
 /** The files that exist before the node has stored anything of the metadata log. */
@@ -111,9 +114,9 @@ export class ClusterFormation {
   /** Retries until the cluster is bootstrapped or discovered. Resolves to null after `stop`. */
   async run(): Promise<QuorumMembership | null> {
     const { clock, random, callers } = this.#context
-    const foundAtMs = clock.monotonicMs() + (callers?.areAwaited === true ? CALLER_WAIT_MS : 0)
+    const earliestFoundingMs = clock.monotonicMs() + (callers?.areAwaited === true ? CALLER_WAIT_MS : 0)
     for (let attempt = 1; !this.#retryBackoffSleeper.isStopped; attempt++) {
-      const membership = await this.#tryJoinOrBootstrap(foundAtMs)
+      const membership = await this.#tryJoinOrBootstrap(earliestFoundingMs)
       if (membership !== null) return membership
       await this.#retryBackoffSleeper.sleep(backoffMs({ attempt, maxMs: BACKOFF_MAX_MS, random }))
     }
@@ -140,8 +143,8 @@ export class ClusterFormation {
     return { directoryId: directory.directoryId, voters, formation }
   }
 
-  /** @param foundAtMs the earliest time for a new cluster. Joining an existing one does not wait. */
-  async #tryJoinOrBootstrap(foundAtMs: number): Promise<QuorumMembership | null> {
+  /** Only founding a cluster waits until `earliestFoundingMs`. Joining an existing one does not. */
+  async #tryJoinOrBootstrap(earliestFoundingMs: number): Promise<QuorumMembership | null> {
     const { configuredVoters, nodeId } = this.#context
     const others = configuredVoters.filter((voter) => voter !== nodeId)
     const responses = (await Promise.all(others.map((other) => this.#queryVoterClusterState(other)))).filter(
@@ -150,7 +153,7 @@ export class ClusterFormation {
     if (this.#retryBackoffSleeper.isStopped) return null
     const formed = responses.filter(({ formation }) => formation !== null)
     if (formed.length > 0) return await this.#joinExistingCluster(formed)
-    return await this.#bootstrapCluster(responses, foundAtMs)
+    return await this.#bootstrapCluster(responses, earliestFoundingMs)
   }
 
   async #queryVoterClusterState(nodeId: NodeId): Promise<PeerDiscoveryResponse | null> {
@@ -233,7 +236,7 @@ export class ClusterFormation {
   /** Bootstraps a new cluster if all voters responded with the same voter list and this node has the lowest id. */
   async #bootstrapCluster(
     responses: readonly PeerDiscoveryResponse[],
-    foundAtMs: number,
+    earliestFoundingMs: number,
   ): Promise<QuorumMembership | null> {
     const { configuredVoters: voters, nodeId, directory, clock } = this.#context
     const disagreeing = responses.find((response) => !sameMembers(response.voters, voters))
@@ -252,8 +255,9 @@ export class ClusterFormation {
       )
       return null
     }
-    if (responses.length < voters.length - 1 || voters.some((voter) => voter < nodeId)) return null
-    const waitMs = foundAtMs - clock.monotonicMs()
+    const haveAllResponded = responses.length >= voters.length - 1
+    if (!haveAllResponded || voters.some((voter) => voter < nodeId)) return null
+    const waitMs = earliestFoundingMs - clock.monotonicMs()
     if (waitMs > 0) {
       await this.#retryBackoffSleeper.sleep(waitMs)
       if (this.#retryBackoffSleeper.isStopped) return null

@@ -117,24 +117,34 @@ export class LineageGuard {
     return run?.followerTerm === message.term && run.incarnationId === receiver ? undefined : this.summary
   }
 
-  /** Whether Raft may see the message. */
-  admits(message: Message, sender: IncarnationId, summary: LogSummary | undefined): boolean {
+  /**
+   * Call with each Raft message before Raft sees it. Records what the message shows about its sender, and decides whether Raft gets it.
+   * A leader's messages are dropped until its history has been accepted for the term. All other messages are delivered.
+   */
+  onMessage(message: Message, sender: IncarnationId, summary: LogSummary | undefined): 'deliver' | 'drop' {
     const { type, from, term } = message
-    const run = this.#runOf(from, sender)
+    const run = this.#trackRun(from, sender)
     if (type === 'append-response' || type === 'snapshot-response') run.followerTerm = term
     if (summary !== undefined) this.#summaries.set(from, summary)
     if (summary !== undefined && isVoteRequest(message)) this.#checkCandidate(from, summary)
-    if (!isLeaderMessage(message) || term < this.#context.driver.term || run.leaderTerm === term) return true
-    // This is the first message of a leader in its term, so compare the histories. A summary is taken when its message is sent. If it has a
-    // later term, the sender's log may have changed since it led, so the message cannot be checked and is dropped too.
-    if (summary !== undefined && (summary.term !== term || this.#isInConflict(from, summary))) return false
+    const isFromNewLeader =
+      isLeaderMessage(message) && term >= this.#context.driver.term && run.leaderTerm !== term
+    if (!isFromNewLeader) return 'deliver'
+    // A leader omits its summary only after this process has accepted it. So a new leader lacks one only if its release is older than the
+    // summaries, and there is then nothing to compare.
+    if (summary !== undefined) {
+      // A summary is taken when its message is sent. If it has a later term, the sender's log may have changed since it led.
+      if (summary.term !== term) return 'drop'
+      if (this.#reportIfInConflict(from, summary)) return 'drop'
+    }
     run.leaderTerm = term
     this.#conflict = null
     this.#surveyTasks?.cancel()
-    return true
+    return 'deliver'
   }
 
-  #isInConflict(leaderId: NodeId, leader: LogSummary): boolean {
+  /** Returns whether the leader has another history than this node. */
+  #reportIfInConflict(leaderId: NodeId, leader: LogSummary): boolean {
     const position = findConflictWithLeader(this.summary, leader)
     if (position !== null) this.#report(position, conflictMessage(this.#context.nodeId, leaderId))
     return position !== null
@@ -165,7 +175,8 @@ export class LineageGuard {
     this.#conflict = message
   }
 
-  #runOf(nodeId: NodeId, incarnationId: IncarnationId): PeerRun {
+  /** Returns the peer's current run. If that replaces an earlier one, it tells Raft that the peer has restarted. */
+  #trackRun(nodeId: NodeId, incarnationId: IncarnationId): PeerRun {
     const known = this.#runs.get(nodeId)
     if (known?.incarnationId === incarnationId) return known
     const run = { incarnationId }

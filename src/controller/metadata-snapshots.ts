@@ -31,6 +31,7 @@ interface SnapshotState {
   readonly image: ClusterImage
   /** The term of the last applied entry. */
   readonly term: number
+  /** A summary of the log that the snapshot replaces, by which nodes detect that they have different histories. */
   readonly lineage?: Lineage
 }
 

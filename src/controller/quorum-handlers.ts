@@ -74,7 +74,8 @@ export function receiveRaftMessage(voter: Voter, { body, connection }: Call<type
   }
   const { directoryId, url, isNewcomer } = body
   if (url !== null) peers.recordUrl(sender, url)
-  if (!lineageGuard.admits(message, incarnationId, body.summary)) return null
+  // The guard drops the messages of a leader whose log has another history than this node's.
+  if (lineageGuard.onMessage(message, incarnationId, body.summary) === 'drop') return null
   driver.step({ ...message, directoryId })
   autoJoiner.onMessage({ nodeId: sender, directoryId, url, isNewcomer })
   return null
@@ -159,7 +160,8 @@ async function transferLeadership(
   const { clock, log, tasks } = context
   controller.requireActive()
   const { nodeId, timeoutMs } = body
-  // It would resign at once, and the quorum takes no changes during either transfer.
+  // A sidelined node, one whose disk is much worse than the others', would resign at once. The quorum takes no changes during either
+  // transfer.
   if (nodeId !== context.nodeId && controller.sessions?.health.sidelined(nodeId))
     throw new VltavaError(
       'VOTER_NOT_READY',

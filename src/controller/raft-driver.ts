@@ -68,7 +68,7 @@ export class RaftDriver {
   #writeLoop: Promise<void> | null = null
   #writeStartedAtMs = 0
   /** Since when a majority of the voters has had entries that this leader is still writing; null while it has not. */
-  #aloneBehindSinceMs: number | null = null
+  #behindMajoritySinceMs: number | null = null
   /** Raises `diskStallMs` while writes are slow. If all disks are slow, a fixed limit would depose each leader before its first commit. */
   readonly #stallTimeout: AdaptiveTimeout
   #isWriteFailing = false
@@ -276,16 +276,19 @@ export class RaftDriver {
   }
 
   /**
-   * Heartbeats need no disk, so followers would not notice that nothing commits (RAFT-36). A node with a stalled disk is usually sidelined
-   * before this limit. But the voters may be able to go on although the brokers, with which it compares its disk, are no better.
+   * Resigns if commits have waited too long for this leader's disk alone. Heartbeats need no disk, so followers would not notice that
+   * nothing commits (RAFT-36). A node usually resigns sooner, when it finds its disk much worse than the brokers'. This check also works
+   * if their disks are no better.
    */
   #resignIfCommitsStall(): void {
     const { commitIndex } = this.#node
-    const isBehind =
+    const isBehindMajority =
       this.#writeLoop !== null && this.#isMajority(({ matchIndex }) => matchIndex > commitIndex)
-    this.#aloneBehindSinceMs = isBehind ? (this.#aloneBehindSinceMs ?? this.#nowMs()) : null
-    if (this.#aloneBehindSinceMs === null) return
-    const stalledMs = Math.round(this.#nowMs() - Math.max(this.#aloneBehindSinceMs, this.#writeStartedAtMs))
+    this.#behindMajoritySinceMs = isBehindMajority ? (this.#behindMajoritySinceMs ?? this.#nowMs()) : null
+    if (this.#behindMajoritySinceMs === null) return
+    const stalledMs = Math.round(
+      this.#nowMs() - Math.max(this.#behindMajoritySinceMs, this.#writeStartedAtMs),
+    )
     if (stalledMs < this.#stallTimeout.atLeast(this.#options.diskStallMs)) return
     this.#options.log.warn('metadata-disk-stalled', { stalledMs, term: this.#node.term })
     this.#node.resign(this.#nowMs())

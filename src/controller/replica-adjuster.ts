@@ -80,11 +80,11 @@ export class ReplicaAdjuster {
     const { activeTerm: term, image } = this.#context.controller
     if (term === null || image.brokers.get(brokerId)?.brokerEpoch !== brokerEpoch) return
     this.#context.controller.disks.report(brokerId, disk)
-    const isFirst = this.#reportOf(image, brokerId) === null
+    const isFirstReport = this.#reportOf(image, brokerId) === null
     const damaged = new Set(damagedLogs.map(({ topicId, partition }) => partitionKey(topicId, partition)))
     this.#reports.set(brokerId, { term, brokerEpoch, internalTopicFactors, damagedLogs: damaged })
     const mayRetry = this.#context.clock.monotonicMs() - this.#lastStepMs >= RETRY_INTERVAL_MS
-    if (isFirst || (mayRetry && (this.#hasWork || this.#pausedUntilMs.size > 0))) this.#schedule()
+    if (isFirstReport || (mayRetry && (this.#hasWork || this.#pausedUntilMs.size > 0))) this.#schedule()
   }
 
   /**
@@ -103,8 +103,8 @@ export class ReplicaAdjuster {
   }
 
   /**
-   * Runs a scheduled step now, and resolves once it has made its decision. A balance or a drain lists the reassignments before it plans its
-   * own, and must not find the list empty only because it asked between two steps.
+   * Runs a scheduled step now, and resolves once it has made its decision. A tool that balances or drains brokers lists the reassignments
+   * first, and must not find the list empty only because it asked between two steps.
    */
   async stepIfDue(): Promise<void> {
     if (this.#timer !== null) this.#context.tasks.spawn(STEP, (run) => this.#step(run))
@@ -121,12 +121,9 @@ export class ReplicaAdjuster {
     await controller.disks.measure(growing?.map((partition) => ({ topic: topic!, partition })) ?? [])
     const accepted = await controller.run((context) => {
       const { internalFactors } = this.facts(context.image)
-      if (
-        // For an internal topic, null stands for the factor that the brokers' settings give it, which only their heartbeats report.
-        body.replicationFactor === null &&
-        isCoordinatorTopic(body.topic) &&
-        !this.#hasAllReports(context.image)
-      )
+      // For an internal topic, null stands for the factor that the brokers' settings give it, which only their heartbeats report.
+      const needsBrokerSettings = body.replicationFactor === null && isCoordinatorTopic(body.topic)
+      if (needsBrokerSettings && !this.#hasAllReports(context.image))
         throw new VltavaError(
           'NOT_CONTROLLER',
           'The controller does not know the settings of the brokers yet.',

@@ -40,8 +40,8 @@ import type { QuorumContext } from './controller.ts'
 
 const REQUEST_TIMEOUT = { timeoutMs: 10_000 } as const
 const BACKOFF: Backoff = { baseMs: 100, maxMs: 30_000 }
-/** The pause before `#look` runs. That method reads all partitions, so one run should cover many changes of the metadata. */
-const LOOK_PAUSE_MS = 50
+/** The pause before `#scanMetadata` runs. That method reads all partitions, so one run should cover many changes of the metadata. */
+const SCAN_PAUSE_MS = 50
 
 /** A partition whose reassignment waits only for the check. */
 interface Removal {
@@ -73,8 +73,8 @@ export class ReplicaRemovals {
     this.#tasks = context.tasks.child()
     this.#warnings = new RateLimitedLog(context)
     this.#loop = this.#tasks.whenWoken({ name: 'replica-removals', onError: 'fatal' }, async () => {
-      await this.#tasks.sleep(LOOK_PAUSE_MS)
-      this.#look()
+      await this.#tasks.sleep(SCAN_PAUSE_MS)
+      this.#scanMetadata()
       return this.#removals.size === 0 ? NEVER : BACKOFF.baseMs
     })
     // A new active controller publishes its first image just before it becomes active. The loop pauses first, so it sees the new role.
@@ -83,7 +83,7 @@ export class ReplicaRemovals {
 
   /** Resolves when none of the topics waits for a check, or after the timeout. */
   async whenChecked(topics: ReadonlySet<string>, timeoutMs: number): Promise<void> {
-    this.#look()
+    this.#scanMetadata()
     const pending = [...this.#removals.values()].flatMap(({ topic, ended }) =>
       topics.has(topic) ? [ended.promise] : [],
     )
@@ -102,7 +102,7 @@ export class ReplicaRemovals {
   }
 
   /** Finds the partitions that wait for a check in the current metadata, and starts the checks that are due. */
-  #look(): void {
+  #scanMetadata(): void {
     const { image, activeTerm } = this.#context.controller
     const before = this.#removals
     this.#removals = new Map()

@@ -202,8 +202,8 @@ export class UncleanElections {
       )
     }
     if (targets.length === 0) return NEVER
-    const newestMs = [...this.#recoverableSinceMs.values()].reduce((a, b) => Math.max(a, b))
-    return Math.min(RECHECK_MAX_MS, Math.max(RECHECK_MS, Math.ceil((nowMs - newestMs) / 10)))
+    const latestWaitStartMs = [...this.#recoverableSinceMs.values()].reduce((a, b) => Math.max(a, b))
+    return Math.min(RECHECK_MAX_MS, Math.max(RECHECK_MS, Math.ceil((nowMs - latestWaitStartMs) / 10)))
   }
 
   #waitOf(target: TopicAndPartitionImage): RecoveryWait {
@@ -245,7 +245,8 @@ type Query = RequestOf<typeof describeLogEnds>['partitions'][number]
 
 /**
  * Asks the live replicas and standbys of leaderless partitions to describe their logs: the offsets, the leader epochs and any damage. It
- * resembles GetReplicaLogInfo in KIP-966. Resolves when all active replicas have reported, or else with what has arrived after the timeout.
+ * resembles GetReplicaLogInfo in KIP-966. A standby is a node that copies every partition without being one of its replicas.
+ * Resolves when all active replicas have reported, or else with what has arrived after the timeout.
  */
 export async function surveyLogs(
   options: LogSurveyOptions,

@@ -5,7 +5,7 @@
 // - `AutoJoiner` gives learners their vote. `ReplicaAdjuster` brings topics to their replication factor, and `ReplicaRemovals` checks that
 //   a reassignment removes no last intact copy. `StaticDefaultsAdopter` stores the topic defaults on which the brokers agree.
 // - `LineageGuard` and `BrokerConflicts` protect against a controller that was started on an old copy of its disk. They compare the lineage
-//   of its log with what other controllers and brokers have seen.
+//   of its log, which names the last entry of each recent term, with what other controllers and brokers have seen.
 import { isSoleVoter } from '../core/metadata/cluster-image.ts'
 import { brokersExpectedToRegister, type PlacementContext } from '../core/metadata/decisions/decide-topics.ts'
 import type { DecisionContext } from '../core/metadata/decisions/decision.ts'
