@@ -79,7 +79,7 @@ export interface NodeConfig extends StaticSettings {
  * ```
  */
 export function readConfig(sources: ConfigSources): NodeConfig {
-  const config = checkSettingConflicts(readSettings(sources))
+  const config = toNodeConfig(readSettings(sources))
   const sourceOf = (name: NodeSettingName): string => resolveValue(name, sources)?.source ?? name
   const conflict = findListenerConflict(config, sourceOf)
   if (conflict !== null) throw invalidSettingError(sourceOf(conflict.setting), conflict.problem)
@@ -177,7 +177,8 @@ function checkTopicDefault(name: TopicDefaultName, { value, source }: SourcedVal
   throw invalidSettingError(source, `must be ${allowedValues(setting)}, got ${JSON.stringify(given)}`)
 }
 
-function checkSettingConflicts(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers'>): NodeConfig {
+/** Derives the roles, the ACL settings and the voters, and rejects settings that contradict each other. */
+function toNodeConfig(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers'>): NodeConfig {
   const { integers, texts } = read
   const nodeId = integers['node.id']
   const peers =

@@ -34,7 +34,7 @@ export interface HealthOptions {
    * another broker may lead by now.
    */
   readonly isCutOff?: () => boolean
-  /** Whether the node is sidelined because its disk has stalled. */
+  /** Whether the node is *sidelined*, and so leaves its work to others, because its disk has stalled. */
   readonly isStalled?: () => boolean
   readonly warnings?: (() => readonly string[]) | undefined
 }
@@ -67,8 +67,8 @@ export function healthHandler(options: HealthOptions): HttpHandler {
     const cutOff =
       options.isCutOff?.() === true ? 'the broker is cut off, and cannot confirm who leads' : null
     const stalled = options.isStalled?.() === true ? 'the disk has stalled' : null
-    const reason =
-      serving.reason ?? cutOff ?? stalled ?? (path === '/readyz' ? null : options.outOfSyncReason())
+    const mustBeInSync = path === '/readyz/in-sync'
+    const reason = serving.reason ?? cutOff ?? stalled ?? (mustBeInSync ? options.outOfSyncReason() : null)
     const readiness = { ...serving, ready: reason === null, reason }
     const report = {
       ...(isStale && { stale: STALE_METADATA_WARNING }),

@@ -1,5 +1,8 @@
 // A forced recovery restarts a cluster from one node. It begins a new history, which refuses the data directories of the old one (ADR 68).
-// This file has what the other nodes do about it: they ask whether one has happened, enter it, and describe their own copy before it.
+// This file has the part of the other nodes. They ask whether a recovery has happened, and join the recovered cluster. Before a recovery,
+// they describe how much of the data they have.
+//
+// A standby is a node that copies the whole cluster. Its *point* is the set of offsets to which a recovery on it would take its logs back.
 
 import type { BrokerNode } from '../broker/broker-node.ts'
 import { PointFile } from '../broker/standby/point-file.ts'

@@ -1,3 +1,4 @@
+// Handles entries of the metadata log outside the controller: for the commands that show them, and for clients of earlier releases.
 import { type MetadataRecord, metadataBatchSchema } from '../core/metadata/metadata-records.ts'
 import { recordsForVersion } from '../core/metadata/readable-records.ts'
 import type { ResponseOf } from '../formats/protocol/api.ts'

@@ -1,6 +1,7 @@
 // Keeps a node from serving old data after its cluster was recovered without it (ADR 68). A forced recovery restarts the cluster from one
 // node, often a standby, and begins a new history. Every node that still has the old history is then superseded: whatever it acknowledged
-// would be lost. A node of the new history refuses it in the handshake, and the old node stores that refusal in a marker file.
+// would be lost. A node of the new history refuses it in the handshake, and the old node stores that refusal in a marker file. A standby
+// is a node without a vote that copies the whole cluster.
 //
 // While a controller starts, it asks the cluster's standbys whether one of them was recovered. If so, the start fails, unless the recovered
 // cluster lists the node as a standby, in which case it rejoins. While a node runs, it exits when it is refused.
@@ -165,6 +166,7 @@ export class NodeHistory {
     throw new VltavaError('INCONSISTENT_CLUSTER_ID', answer.reason)
   }
 
+  /** Resolves to whether the marker file was written in time. */
   async #store(refusal: Refusal): Promise<boolean> {
     const { clock, log } = this.#context.environment
     let isStored = false

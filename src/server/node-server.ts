@@ -1,7 +1,8 @@
 // The composition root: wires up the data directory, listeners, peer connections and roles of one node.
 //
 // Some names that recur: `guard` is the node's authentication, ACLs and quotas. `nodeHistory` keeps nodes from before a forced recovery
-// apart from the recovered cluster. `pointGuard` keeps a standby's point usable.
+// apart from the recovered cluster. A standby is a node that copies the whole cluster for such a recovery. Its *point* is the set of
+// offsets to which the recovery takes its logs back, and `pointGuard` keeps the records that the point needs.
 
 import { posix, resolve } from 'node:path'
 import { TaskScope } from '../base/async/task-scope.ts'
@@ -166,6 +167,7 @@ export class NodeServer {
         names: ignored.join(','),
         reason: 'This node is no broker. Topic defaults are taken from the configurations of the brokers.',
       })
+    // If a recovered cluster offers this node to rejoin it, the first attempt fails, and a second one accepts the offer.
     const offered: Rejoin[] = []
     const attempt = (rejoin?: Rejoin): Promise<NodeServer> =>
       NodeServer.#open({ ...options, config }, rejoin, (offer) => void offered.push(offer)).catch(

@@ -32,7 +32,8 @@ export function brokerSettings(current: CurrentSettings): BrokerSettings {
     controllerRequestTimeoutMs,
     roundTripTimeoutMs: roundTripTimeoutMs(current),
     heartbeatTimeoutMs: Math.min(controllerRequestTimeoutMs, Math.max(1, heartbeatShareMs)),
-    // The lease outlasts the broker's session, and also a parked metadata fetch plus the election of a controller. It is 5 s by default.
+    // How long a leader may serve clients without news from the controller or its followers. It outlasts the broker's session, and also a
+    // waiting metadata fetch plus the election of a controller. It is 5 s by default.
     leaderLeaseMs:
       Math.max(current.value('broker.session.timeout.ms'), 3 * roundTripTimeoutMs(current)) +
       controllerRequestTimeoutMs,

@@ -212,9 +212,9 @@ async function startServer(
     const isInUse = cause instanceof VltavaError && cause.message.includes(`${path} is in use`)
     const owner = isInUse ? await readLockOwner(environment, path) : null
     const { pid, startTime } = environment.process.identity
-    // If this very process holds the directory's lock, replace the error by one that says so.
-    if (owner?.pid !== pid || owner.startTime !== startTime || isInOtherPidNamespace(environment, owner))
-      throw cause
+    const isLockedByThisProcess =
+      owner?.pid === pid && owner.startTime === startTime && !isInOtherPidNamespace(environment, owner)
+    if (!isLockedByThisProcess) throw cause
     throw new VltavaError(
       'INVALID_REQUEST',
       `The data directory ${path} is in use by another broker in this process. Await its stop() first. If a hot reload runs this code again, keep the promise of startBroker() on globalThis.`,

@@ -151,11 +151,14 @@ export class LoginQueue {
         return await logIn()
       } catch (thrown) {
         const { retriable, message } = toVltavaError(thrown)
-        const limit = retriable ? LIMIT_PATTERN.exec(message) : null
-        if (limit === null || (limit[1] === 'user' && !makeRoom('own'))) throw thrown
-        if (limit[1] !== 'user') this.#pacedUntilMs = clock.monotonicMs() + PACING.durationMs
+        const refusal = retriable ? LIMIT_PATTERN.exec(message) : null
+        if (refusal === null) throw thrown
+        // undefined for the limits on all connections and on their rate.
+        const limitedPer = refusal[1]
+        if (limitedPer === 'user' && !makeRoom('own')) throw thrown
+        if (limitedPer !== 'user') this.#pacedUntilMs = clock.monotonicMs() + PACING.durationMs
         // Until the logins are paced, their own connections may be what fills the limit.
-        if (limit[1] === 'ip' && wasPaced) makeRoom('all')
+        if (limitedPer === 'ip' && wasPaced) makeRoom('all')
         await this.#sleeper.sleep(PACING.pauseMs)
       } finally {
         this.#applyPace()

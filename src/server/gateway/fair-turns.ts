@@ -23,24 +23,25 @@ export class FairTurns<T> {
   /**
    * Starts the task, or queues it. Slow tasks can hold all regular turns, so a caller with no running task gets a spare turn beyond the
    * limit. The further out the first new name in its path is, the more spare turns it may use: an eighth of `countMax` for each level. So a
-   * caller that invents inner names cannot take them all.
+   * caller that invents inner names cannot take them all. With a `countMax` of 32, a new first name starts while fewer than 16 spare turns
+   * are in use, and a new fourth name while fewer than 4 are.
    */
   add(task: T, caller: Caller): void {
     const level = this.#running.firstNewLevel(caller) ?? LEVELS_MAX
     const sparesMax = (LEVELS_MAX - level) * Math.ceil(this.countMax / 8)
-    if (this.#regularCount < this.countMax && this.waiting.size === 0) this.#start(task, caller, true)
-    else if (this.#running.size - this.#regularCount < sparesMax) this.#start(task, caller, false)
+    if (this.#regularCount < this.countMax && this.waiting.size === 0) this.#start(task, caller, 'regular')
+    else if (this.#running.size - this.#regularCount < sparesMax) this.#start(task, caller, 'spare')
     else this.waiting.add(task, caller)
   }
 
-  #start(task: T, caller: Caller, isRegular: boolean): void {
+  #start(task: T, caller: Caller, turn: 'regular' | 'spare'): void {
     this.#running.add(task, caller)
-    if (isRegular) this.#regularCount++
+    if (turn === 'regular') this.#regularCount++
     const end = (): void => {
       this.#running.delete(task)
-      if (isRegular) this.#regularCount--
+      if (turn === 'regular') this.#regularCount--
       while (this.waiting.size > 0 && this.#regularCount < this.countMax)
-        this.#start(...this.waiting.takeNext(), true)
+        this.#start(...this.waiting.takeNext(), 'regular')
     }
     this.#run(task).then(end, end)
   }

@@ -251,6 +251,7 @@ export class Gateway {
     return `The cluster is not reachable (${error.code}); see cluster-check-failed in the log.`
   }
 
+  /** Checks the cluster until the gateway stops, and logs each change of the outcome. */
   async #watchCluster(): Promise<void> {
     const { address, connection, log } = this.#options
     let needsExposureCheck = !isLoopbackHost(address.host)
@@ -258,7 +259,8 @@ export class Gateway {
       const error = await probeCluster(this.#client).then(() => null, toVltavaError)
       if (this.#sleeper.isStopped) return
       const isRefused = hasCode(error, 'SASL_AUTHENTICATION_FAILED')
-      if (error?.code !== this.#checkError?.code || this.#checkError === undefined) {
+      const isNewOutcome = error?.code !== this.#checkError?.code || this.#checkError === undefined
+      if (isNewOutcome) {
         if (error === null || (isRefused && !connection.auth)) log.info('cluster-reached')
         else log.warn('cluster-check-failed', { code: error.code, detail: error.message })
       }

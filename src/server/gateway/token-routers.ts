@@ -109,6 +109,7 @@ export class TokenRouters {
    */
   async handle(request: Request, { credentials, sender, isLiveRead, onLogin }: RoutedCall): Promise<Reply> {
     const id = idOf(credentials)
+    // Concurrent requests share one login. Its client may be displaced before this request resumes, hence the loop.
     while (!this.#entries.has(id)) {
       const login =
         this.#logins.get(id) ?? this.#logIn(credentials, sender).finally(() => this.#logins.delete(id))
@@ -117,6 +118,7 @@ export class TokenRouters {
       onLogin(this.callerOf(credentials, sender))
     }
     const entry = this.#entries.get(id)!
+    // A live read makes an idle client busy, and live reads must leave some of the places to writers.
     while (isLiveRead && entry.router.isIdle && !this.#hasPlaceForReader())
       if (!this.#displaceFor(id, entry.identity)) throw this.#fullError()
     entry.wasUsed = true

@@ -28,6 +28,7 @@ type Conflicts = Generator<SettingConflict, void>
 
 const PROTOCOL_MAP_SETTING = 'listener.security.protocol.map'
 
+/** Each row has a list of named listeners, a setting that cannot be combined with it, and the setting to use instead. */
 const REPLACED_SETTINGS = [
   ['listeners', 'listener.port', 'listeners'],
   ['kafka.listeners', 'kafka.listener.port', 'kafka.listeners'],
@@ -141,6 +142,7 @@ function* addressConflicts(
       problem: `${JSON.stringify(host)} is no name or address that a URL can carry, so nothing could reach this node; an address with a zone needs ${name === null ? 'advertised.url' : 'advertised.listeners'} beside it`,
     }
   }
+  // Other nodes dial this node's entry in the voter list, so that must not lead to a listener for clients.
   const voterUrl = ownVoterUrl(config)
   if (voterUrl === null) return
   const { port } = parseServerUrl(voterUrl)

@@ -1,5 +1,6 @@
 // Resolves a node's settings into its listeners, and into the address that each advertises. `listener.port` and `kafka.listener.port` each
-// give one listener without a name.
+// give one listener without a name. Native listeners serve Vltava's own protocol. Of each protocol, one listener `isDefault`: the native
+// one is the inter-broker listener, and the Kafka one is the first.
 import type { StaticSettings } from '../../core/metadata/settings/current-settings.ts'
 import {
   type HostPort,

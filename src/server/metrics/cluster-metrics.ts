@@ -1,4 +1,5 @@
-// The Prometheus metrics of the cluster as a whole: its brokers and topics, its problems, its controllers and its standbys.
+// The Prometheus metrics of the cluster as a whole: its brokers and topics, its problems, its controllers and its standbys. A standby is a
+// node that copies the whole cluster for disaster recovery. Its *point* is the latest consistent state that such a recovery would restore.
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { ControllerNode } from '../../controller/controller-node.ts'
 import {

@@ -3,7 +3,7 @@
 // Topics with a limit are left out: their size rises and falls with each deleted segment, and ends at a level. The others are watched on
 // several time scales. A scale has four steps, and remembers each topic's smallest size in each of them, which hides the ups and downs of
 // compaction. Its growth is the smallest rise from step to step. So a burst or an import counts for nothing, and growth that stops ends the
-// forecast.
+// forecast. For example, steps with 10, 12, 15 and 17 GB, and a current size of 20 GB, give a growth of 2 GB for each step.
 
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { isTiered, localRetentionOf } from '../../core/metadata/settings/topic-configs.ts'

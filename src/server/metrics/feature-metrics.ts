@@ -82,8 +82,8 @@ function targetGauge(
 }
 
 /**
- * Timers, and schedules, which are recurring timers. A timer's target is the topic to which it is published. Each broker reports the
- * partitions of the timer topic that it leads, so sum over the brokers for the cluster's figures.
+ * A timer is a stored record that is published to its target topic when it is due, and a schedule is a recurring timer. Each broker reports
+ * the partitions of the timer topic that it leads, so sum over the brokers for the cluster's figures.
  */
 export const TIMER_METRICS: readonly MetricDefinition[] = [
   targetGauge(

@@ -71,10 +71,11 @@ export class HealthMonitor {
   async read(): Promise<ClusterHealth | null> {
     const broker = this.#broker
     const { clock, log } = broker.environment
-    // Without a controller, the reporter may be dead and stay unfenced, so every broker reports. A standby does not, because it
-    // would report a cut link as the loss of the cluster.
+    // Without a controller, the reporter may be dead and stay unfenced, so every broker reports. A standby, which only copies the
+    // cluster from afar, does not, because it would report a cut link as the loss of the cluster.
     const isOrphaned = broker.isMetadataStale && !isStandbyNode(broker.image, broker.nodeId)
-    if (broker.isStopped || !(isOrphaned || (broker.isReady && isClusterReporter(broker)))) {
+    const shouldReport = !broker.isStopped && (isOrphaned || (broker.isReady && isClusterReporter(broker)))
+    if (!shouldReport) {
       this.#latest = null
       return null
     }

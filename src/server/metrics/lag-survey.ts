@@ -1,6 +1,6 @@
-// Measures the lag of the groups and queues that this broker coordinates, whether or not they have members. Each pair of a group and a
-// partition adds time series to the metrics, so the number of pairs is limited. `isTruncated` says that some groups were left out. A
-// `GroupView` is a description of one group in memory.
+// Measures the lag of the groups and queues (share groups) that this broker coordinates, whether or not they have members. Each pair of a
+// group and a partition adds time series to the metrics, so the number of pairs is limited. `isTruncated` says that some groups were left
+// out. A `GroupView` is a description of one group in memory.
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { buildGroupDescription, type GroupDescription } from '../../client/admin/group-description.ts'
 import type { GroupView, ShareGroupView, SharePartitionView } from '../../core/groups/group-views.ts'

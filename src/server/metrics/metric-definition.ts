@@ -16,10 +16,12 @@ import type { VitalsMonitor } from './vitals-monitor.ts'
 export interface MetricsSource {
   readonly broker: BrokerNode | null
   readonly controller: ControllerNode | null
+  /** Authentication, ACLs and quotas. */
   readonly guard?: SecurityServices
   readonly capacity?: ListenerCapacity | undefined
   readonly traffic?: TrafficSampler | null
   readonly diskSampler?: DiskSampler | null
+  /** Watches the node's disk and event loop. */
   readonly vitals?: VitalsMonitor | null
 }
 

@@ -1,5 +1,6 @@
 // The Prometheus metrics of queues, all named `vltava_queue_*`. A queue's coordinator reports the gauges for each of its topics, such as
 // the waiting records. Partition leaders count the outcomes of deliveries, and report gauges only for the partitions that need attention.
+// A queue is a share group. A `hold` is its policy keeping records back, and a `pauseReason` is a limit that a partition has reached.
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { ShareCounts, SharePartitionStatus } from '../../broker/queues/share-context.ts'
 import { LAG_METRIC_PARTITIONS_MAX } from '../../model/limits.ts'

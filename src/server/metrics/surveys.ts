@@ -118,9 +118,6 @@ function visibleQueueLags({ queues }: QueueReport, permissions: Permissions): Gr
     }))
 }
 
-/**
- * `probe` is the broker's test of its object store. Its failure is reported, unless the cause is that the cluster does not own the store.
- */
 function brokerStats({
   broker,
   directory,
@@ -130,6 +127,7 @@ function brokerStats({
   // Elastic file systems report 8 EiB, which exceeds the protocol's integer range.
   const safeOrNull = (bytes: number | undefined): number | null =>
     Number.isSafeInteger(bytes) ? bytes! : null
+  // The broker's test of its object store. Its failure is reported, unless the cause is that the cluster does not own the store.
   const { probe } = broker.remote
   return {
     software,

@@ -1,6 +1,9 @@
 // Watches a node's own disk and event loop (ADR 121). It is the shell of DiskJudge and LoopDelays: it runs their timer, probes the disk, and
 // asks the peers for their disk times. It needs neither its own disk nor an active controller, since both may be what has failed. While
 // the disk is well and no peer asks, it does no I/O.
+//
+// A node is *sidelined* while it leaves its work to others, because its disk is much worse than theirs. The *witnesses* are the peers that
+// have reported their disk times for that comparison. A *probe* is a test of this node's own disk.
 
 import { setTimerAfterIo } from '../../base/async/deadlines.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
@@ -108,7 +111,7 @@ export class VitalsMonitor {
     const nowMs = tasks.clock.monotonicMs()
     const lateMs = Math.max(0, nowMs - this.#dueAtMs)
     this.#loopDelays.record(lateMs, nowMs)
-    const before = this.#judge.sidelined
+    const sidelinedBefore = this.#judge.sidelined
     const { waitingMs, pendingBytes, usualSyncMs, bytesPerSecond } = this.meter
     this.#judge.onReading({
       elapsedMs: nowMs - lastTickAtMs,
@@ -123,10 +126,10 @@ export class VitalsMonitor {
     if (this.#judge.isSuspicious) this.#gatherEvidence()
     else this.#witnesses.clear()
     const { sidelined } = this.#judge
-    if (before === null && sidelined !== null) log.warn('node-sidelined', { ...sidelined })
-    if (before !== null && sidelined === null) log.info('node-returned', {})
+    if (sidelinedBefore === null && sidelined !== null) log.warn('node-sidelined', { ...sidelined })
+    if (sidelinedBefore !== null && sidelined === null) log.info('node-returned', {})
     if (sidelined !== null && sidelined.fault !== 'recovering') whileBad()
-    if (sidelined !== before) onChange()
+    if (sidelined !== sidelinedBefore) onChange()
   }
 
   #gatherEvidence(): void {

@@ -126,7 +126,7 @@ const NEEDED = 'Those partitions have too few other replicas in sync. Start thei
 const RETURNS = 'The node returns by itself once the disk is well. If it stays bad, replace the disk.'
 
 /**
- * What a node has found out about its own disk and CPU time.
+ * What a node has found out about its own disk and CPU time. It is *sidelined* while it leaves its work to others because of that disk.
  * @param image null on a node that is no broker
  */
 export function* vitalsProblems(
@@ -148,22 +148,23 @@ export function* vitalsProblems(
   }
   const { kind, evidence } = diskCondition
   const isSidelined = report.sidelined !== null
-  const held = image === null ? 0 : countHeldUp(image, nodeId)
+  const isrCount = image === null ? 0 : countIsrMemberships(image, nodeId)
   const what = `${disk} is ${kind}: ${evidence}`
-  const waiting = held === 0 ? '' : `, but writes to ${plural(held, 'partition')} still wait for it`
-  const stalledSeverity = held > 0 ? 'unavailable' : 'degraded'
+  const waiting = isrCount === 0 ? '' : `, but writes to ${plural(isrCount, 'partition')} still wait for it`
+  const stalledSeverity = isrCount > 0 ? 'unavailable' : 'degraded'
+  const slowSeverity = isSidelined ? 'degraded' : 'warning'
   yield {
     code: kind === 'stalled' ? 'disk-stalled' : 'disk-slow',
-    severity: kind === 'stalled' ? stalledSeverity : isSidelined ? 'degraded' : 'warning',
+    severity: kind === 'stalled' ? stalledSeverity : slowSeverity,
     message: isSidelined ? `${what}. The node is sidelined${waiting}` : what,
     advice: isSidelined
-      ? `${held === 0 ? TAKEN_OVER : NEEDED} ${CHECK_THE_DISK} ${RETURNS}`
+      ? `${isrCount === 0 ? TAKEN_OVER : NEEDED} ${CHECK_THE_DISK} ${RETURNS}`
       : `Whatever needs this disk waits for it. Others take over only from a node whose disk stays much slower than most of theirs. ${CHECK_THE_DISK}`,
   }
 }
 
 /** The partitions that have the node in their ISR, whether it leads them or follows. */
-function countHeldUp(image: ClusterImage, nodeId: NodeId): number {
+function countIsrMemberships(image: ClusterImage, nodeId: NodeId): number {
   let count = 0
   for (const { partition } of partitionsOf(image)) if (partition.isr.includes(nodeId)) count++
   return count

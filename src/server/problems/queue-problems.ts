@@ -1,5 +1,5 @@
-// Derives the findings about queues for `vltava cluster health` from what their coordinator has measured. They are faults of an
-// application, and so never hold up a rolling restart. No I/O.
+// Derives the findings about queues (share groups) for `vltava cluster health` from what their coordinator has measured. They are faults of
+// an application, and so never hold up a rolling restart. No I/O.
 //
 // A partition's `status` is its share partition's state, and is null before the first fetch. Its `backlog` is the measured lag. A `hold` is
 // a policy that keeps records back on purpose, such as a rate limit. A `pauseReason` is a limit of the partition that stops new deliveries,
@@ -118,6 +118,7 @@ function* topicProblems(queue: MeasuredQueue, measured: MeasuredTopic): Iterable
   yield* beyondEndProblems(name, measured)
   const waiting = partitions.filter((partition) => waitingCount(partition) > 0)
   if (waiting.length === 0 || policy.isPaused) return
+  // Only the first cause of waiting records is reported: no worker, a limit, a lasting blockage, and last a stall without a known cause.
   const unheld = waiting.filter(({ status }) => status?.hold === undefined)
   const [pauseReason] = waiting.flatMap(({ status }) => status?.pauseReason ?? [])
   const blocked = waiting.find(({ blockage }) => (blockage?.forMs ?? 0) >= STALLED_AFTER_MIN_MS)
@@ -141,8 +142,8 @@ function* topicProblems(queue: MeasuredQueue, measured: MeasuredTopic): Iterable
       advice: blocked.blockage!.detail,
     }
   } else if (isStalled(queue, { ...measured, partitions: unheld })) {
-    const isBlocked = unheld.every(({ backlog }) => backlog?.openTransaction !== undefined)
-    yield isBlocked && policy.isolation === 'read_committed'
+    const hasOpenTransactions = unheld.every(({ backlog }) => backlog?.openTransaction !== undefined)
+    yield hasOpenTransactions && policy.isolation === 'read_committed'
       ? {
           code: 'queue-stalled',
           message: `${name} waits for an open transaction in topic ${topic}`,

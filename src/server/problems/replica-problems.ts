@@ -31,6 +31,7 @@ interface Shortage {
   readonly topic: TopicImage
   /** The replicas of the partition that has the fewest. */
   readonly actual: number
+  /** The factor that was requested for the topic, or else the configured one. */
   readonly expected: number
   /** The most replicas that every partition can get. */
   readonly reachable: number
@@ -40,12 +41,12 @@ export function replicaProblems(
   image: ClusterImage,
   internalFactors: InternalTopicFactors,
 ): readonly NodeFinding[] {
-  const nodes = new Set([
+  const nodeCount = new Set([
     ...ordinaryBrokers(image).map(({ brokerId }) => brokerId),
     ...image.voters.map(({ nodeId }) => nodeId),
   ]).size
   const shortages: Shortage[] = []
-  const findings: NodeFinding[] = []
+  const ofMinIsr: NodeFinding[] = []
   for (const topic of image.topics.values()) {
     const actual = lowest(topic, assuredReplicationFactor)
     const expected = expectedReplicationFactor(image, topic, internalFactors)
@@ -53,17 +54,18 @@ export function replicaProblems(
       const reachable = lowest(topic, (partition) => reachableReplicationFactor(image, partition))
       shortages.push({ topic, actual, expected, reachable })
     }
-    if (actual >= FAULT_TOLERANT_COUNT) findings.push(...minIsrFindings(topic, actual))
+    if (actual >= FAULT_TOLERANT_COUNT) ofMinIsr.push(...minIsrFindings(topic, actual))
   }
-  const lackBrokers = shortages.filter(
+  // The cluster has enough nodes to survive a failure, but too few of them can take replicas of these topics.
+  const lackingBrokers = shortages.filter(
     ({ expected, reachable }) =>
-      nodes >= FAULT_TOLERANT_COUNT && reachable < Math.min(expected, FAULT_TOLERANT_COUNT),
+      nodeCount >= FAULT_TOLERANT_COUNT && reachable < Math.min(expected, FAULT_TOLERANT_COUNT),
   )
   return [
     ...tooFewReplicas(shortages),
-    ...tooFewBrokers(lackBrokers, nodes),
+    ...tooFewBrokers(lackingBrokers, nodeCount),
     ...unmetSettings(image, internalFactors),
-    ...findings,
+    ...ofMinIsr,
   ]
 }
 

@@ -53,8 +53,8 @@ export async function surveyOtherNodes(
   )
   const running = (await findRunningNodes?.(image.clusterId!, addresses)) ?? []
   const later = findLaterRecovery(image, refusal, running)
-  // A recovery on a standby objects to the ordinary nodes that still run, because a standby cannot tell whether they have a majority. A
-  // recovery on a voter does not, because other survivors are expected to run without a majority.
+  // A recovery on a standby, which only copies the cluster, objects to the ordinary nodes that still run: it cannot tell whether they have
+  // a majority. A recovery on a voter does not, because other survivors are expected to run without a majority.
   const oldNodes = running
     .map((node) => node.nodeId)
     .filter(

@@ -3,11 +3,12 @@
 // 1. Mark the directory as `unfinished`, with the new recovery id.
 // 2. On a standby, take the logs back to its point. Clear the flags that would keep a log whose end may be lost from leading.
 // 3. Replace the metadata. In the new metadata the node is no standby, so a repetition from here on keeps the logs as they are.
-// 4. Mark the directory as `unsorted`, which lets the node start.
+// 4. Mark the directory as `unsorted`, which lets the node start. Its broker then assigns each old log, or sets it aside.
 //
 // A crash between two steps is harmless. The node does not start until the last step is done, and the command can be repeated on the old
 // metadata as on the new.
 //
+// A standby is a node that copies the whole cluster, and its *point* is the latest set of offsets at which all its logs are consistent.
 // An objection is a sign that the recovery would split the cluster or lose more than necessary. The generation of a recovery is its number
 // among the cluster's recoveries.
 import { PointFile } from '../../broker/standby/point-file.ts'

@@ -1,6 +1,7 @@
-// A forced recovery on a standby truncates each of its logs to its point, the latest cut that it has in full (ADR 111). This file plans
-// that, and does it. Transactions that are open at the point are then aborted. Every step can be repeated after a crash: a second run cuts
-// off the abort markers of the first, and writes them again.
+// A forced recovery restarts a lost cluster from one node. If that is a standby, a node that copies every partition, the recovery truncates
+// its logs to its *point*: the latest offsets at which all its logs are consistent with each other (ADR 111). This file plans that, and
+// does it. Transactions that are open at the point are then aborted. Every step can be repeated after a crash: a second run cuts off the
+// abort markers of the first, and writes them again.
 
 import { forEachConcurrently } from '../../base/async/concurrency.ts'
 import { toLogSettings } from '../../broker/partition/local-logs.ts'
@@ -36,10 +37,13 @@ export async function planRecoveryToPoint(
   if (point === null || point.metadataOffset > image.metadataOffset)
     throw new VltavaError('INVALID_REQUEST', `Standby ${nodeId} has no consistent point. ${USE_LATEST}`)
   const points = new Map(point.partitions.map((one) => [keyOf(one), one]))
-  const requirePoint = (target: TopicPartition, hasPoint: (at: PartitionPoint) => boolean): void => {
+  const requireRecordsOfPoint = (
+    target: TopicPartition,
+    hasRecords: (at: PartitionPoint) => boolean,
+  ): void => {
     const at = points.get(keyOf(target))
     const topic = image.topics.get(target.topicId)?.name
-    if (at === undefined || at.endOffset === 0 || topic === undefined || hasPoint(at)) return
+    if (at === undefined || at.endOffset === 0 || topic === undefined || hasRecords(at)) return
     throw new VltavaError(
       'INVALID_REQUEST',
       `The log of ${topic}/${target.partition} has lost records of the consistent point of standby ${nodeId}. ${USE_LATEST}`,
@@ -48,11 +52,11 @@ export async function planRecoveryToPoint(
   for (const [key, copy] of point.copies) {
     const at = points.get(key)!
     const isWhole = await file.copies.isWhole(copy, at.startOffset < at.endOffset ? at.endOffset : 0)
-    requirePoint(at, () => isWhole)
+    requireRecordsOfPoint(at, () => isWhole)
   }
   const found = await describeLogs(directory, image, (log) => {
     if (!point.copies.has(keyOf(log)))
-      requirePoint(log, (at) => log.localLogStartOffset <= at.startOffset && endsAsPoint(at, log))
+      requireRecordsOfPoint(log, (at) => log.localLogStartOffset <= at.startOffset && endsAsPoint(at, log))
   })
   // A log with a copy is described as if the copy were put back. One without an `endOffset` is unreadable, and stays so.
   const logs = found.map((log) => {

@@ -138,11 +138,9 @@ export class ProviderKeys {
     else if (!this.#remoteKeySet.fresh && !this.#refreshFailedWithin(JWKS_REFRESH_COOLDOWN_MS))
       await this.#refresh(this.#refreshFailedWithin(PROVIDER_OUTAGE_WINDOW_MS) ? 'briefly' : 'done')
     let key = await this.#lookUp(lookup)
-    if (
-      key === null &&
-      !this.#remoteKeySet.coolingDown &&
-      !this.#refreshFailedWithin(JWKS_REFRESH_COOLDOWN_MS)
-    ) {
+    const shouldRefetch =
+      key === null && !this.#remoteKeySet.coolingDown && !this.#refreshFailedWithin(JWKS_REFRESH_COOLDOWN_MS)
+    if (shouldRefetch) {
       await this.#refresh('done')
       key = await this.#lookUp(lookup)
     }
@@ -168,7 +166,7 @@ export class ProviderKeys {
     }
   }
 
-  /** Concurrent logins share one JWKS request. Never rejects. */
+  /** Concurrent logins share one JWKS request. With `briefly`, this waits for at most REFRESH_WAIT_IN_OUTAGE_MS. Never rejects. */
   #refresh(until: 'done' | 'briefly'): Promise<void> {
     if (this.#refreshInFlight === null) {
       const done = this.#fetchKeySet().finally(() => {
