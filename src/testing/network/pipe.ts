@@ -136,7 +136,7 @@ export class Pipe {
 
   /** The sender closed its socket: some packets in flight still arrive, followed by a TCP reset. */
   onSourceClosed(): void {
-    this.onSourceLostPower()
+    this.#stopSending()
     this.#enqueueReset({ isLocal: false, delayMs: this.#link.randomLatencyMs(this.context.random) })
   }
 
@@ -147,6 +147,11 @@ export class Pipe {
 
   /** The sender lost power: some packets in flight still arrive, and no TCP reset follows. */
   onSourceLostPower(): void {
+    this.#stopSending()
+  }
+
+  /** Keeps a random prefix of the packets in flight, and loses the rest. */
+  #stopSending(): void {
     this.sendWindow.cancelRetransmitTimeout()
     this.#dropPacketsFrom(this.context.random.below(this.#queue.length + 1))
   }

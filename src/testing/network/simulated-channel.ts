@@ -259,7 +259,8 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
   }
 
   partlyReceived(bytes: number): void {
-    if (this.#state === 'open' && this.#onOpened === undefined) this.#handlers?.onRead?.(bytes)
+    const isAcceptor = this.#onOpened === undefined
+    if (this.#state === 'open' && isAcceptor) this.#handlers?.onRead?.(bytes)
   }
 
   onSendBufferDrained(): void {

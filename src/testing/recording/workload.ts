@@ -1,5 +1,5 @@
-// The clients' work in a simulation or a `vltava chaos run`. While faults are injected, they run loops, and reordering the random calls of
-// those changes what each seed does.
+// The clients' work in a simulation or a `vltava chaos run`. While faults are injected, they produce and consume in loops. Keep the order
+// of the random calls in those loops, or each seed gives a different run.
 //
 // In the final phase (JEP-2), after all faults are healed, every consumer reads all partitions from the beginning. Without it, the checker
 // could not tell a lost record from one that nobody has read yet. The history is the record of all client operations.
@@ -89,7 +89,8 @@ export interface DrainResult {
 
 /**
  * Reads each partition from the beginning to its end offset (`ends`) and to the largest offset in the history, which other
- * consumers may raise meanwhile. Each attempt first records a consumer crash to reset its positions.
+ * consumers may raise meanwhile. Each attempt first records a consumer crash to reset its positions. The outer loop makes the attempts,
+ * and the inner one polls until nothing lags or the attempt has lasted `restartMs`.
  */
 export async function drainPartitions(
   consumer: RecordedConsumer,

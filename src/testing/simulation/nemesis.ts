@@ -236,6 +236,7 @@ export class Nemesis {
     return this.#options.cluster.nodes.map(act).includes(true)
   }
 
+  /** `cut` blocks one link in one direction, and `break` resets connections. */
   #injectNetworkFault(name: 'partition' | 'cut' | 'break' | 'slow-link', node: SimulatedNode): boolean {
     const { network, random, cluster } = this.#options
     const { hostNames } = cluster

@@ -90,6 +90,7 @@ export class SimulatedCluster {
   failureDomainsOf({ id }: SimulatedNode): readonly (readonly SimulatedNode[])[] {
     const { hosts = null, racks = null } = this.#options
     if (hosts === null) return []
+    // A node's host is (id - 1) % hosts, and its rack is that host % racks, as in `#nodeConfig`.
     const sharing = (count: number): readonly SimulatedNode[] =>
       this.nodes.filter((other) => ((other.id - 1) % hosts) % count === ((id - 1) % hosts) % count)
     return racks === null ? [sharing(hosts)] : [sharing(hosts), sharing(racks)]

@@ -82,6 +82,8 @@ export class SimulationKernel {
     assert(!this.#isRunning, 'the kernel runs already')
     this.#isRunning = true
     return new Promise((resolve, reject) => {
+      // A turn is a fixed list of macrotasks: the steps, a last check, and `endTurn`. Each step first checks the result of the previous
+      // event, whose microtasks have run by then. Once `end` is set, the remaining steps do nothing.
       let end: StopReason | { readonly thrown: unknown } | null = null
       let isFirstEventOfTurn = true
       const checkStopCondition = (): void => {

@@ -85,6 +85,10 @@ export class TimeAdvancer {
       )
   }
 
+  /**
+   * Each step waits until the cluster is idle, and skips to the earliest of three times: the end of the advance, the next due time, and the
+   * next compaction. The cleanup runs before the first step, after each step that reaches a compaction, and after the last.
+   */
   async #advance(ms: number, idle: IdleWait, isJump: boolean): Promise<void> {
     const { time, brokers } = this.#cluster
     await idle.wait()
