@@ -91,13 +91,16 @@ export class RemovalChecks {
         ...kept.damaged,
         ...untrustedRanges(partitionOf(image(), { topicId, partition })?.remoteLog?.damage),
       ])
-    // Below its local start, the log that stays relies on the object store. `inStore` is the offsets there whose objects are damaged.
-    const inStore = await copyGuard.damagedBelow(log, Math.min(kept.localStartOffset, log.logEndOffset))
+    // Below its local start, the log that stays relies on the object store.
+    const damagedInStore = await copyGuard.damagedBelow(
+      log,
+      Math.min(kept.localStartOffset, log.logEndOffset),
+    )
     const local = { startOffset: log.firstReadableOffset, endOffset: log.logEndOffset }
     // The repair of the other replica reads these offsets here, and so finds out if they are corrupt too.
     return unionOf(
       subtract(
-        [...kept.damaged, ...inStore].map((range) => intersection(range, local)),
+        [...kept.damaged, ...damagedInStore].map((range) => intersection(range, local)),
         corruptOffsets(log),
       ),
     )

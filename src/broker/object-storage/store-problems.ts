@@ -84,13 +84,13 @@ function* partitionProblems(
   if (pending.length > 0)
     yield {
       code: 'history-damaged',
-      message: `The objects of offsets ${describeRanges(pending)} ${subject} are missing or corrupt. ${sentence(problem)}`,
+      message: `The objects of offsets ${describeRanges(pending)} ${subject} are missing or corrupt. ${withoutPeriod(problem)}`,
       advice:
         'Wait while the leader uploads them again, and replace no disk meanwhile. Find out what deletes or changes objects, such as a lifecycle rule.',
       command: `topic describe ${operand(shellQuote(topic))}`,
     }
   if (lost.length === 0) return
-  const message = `Offsets ${describeRanges(lost)} ${subject} cannot be read from the object store, and no available replica has them all. ${sentence(problem)}`
+  const message = `Offsets ${describeRanges(lost)} ${subject} cannot be read from the object store, and no available replica has them all. ${withoutPeriod(problem)}`
   const finding = { code: 'history-lost', message } as const
   const down = replicas.filter((brokerId) => !isBrokerActive(brokers.get(brokerId)))
   const putBack = 'the objects back from an earlier version or a copy of the bucket'
@@ -120,7 +120,7 @@ export function* backupProblems({ backups }: ClusterImage): Iterable<NodeFinding
   if (ended?.status === 'failed')
     yield {
       code: 'backup-failed',
-      message: `The latest backup, ${ended.backupId}, has failed: ${sentence(ended.progress.problem ?? 'no reason is known')}`,
+      message: `The latest backup, ${ended.backupId}, has failed: ${withoutPeriod(ended.progress.problem ?? 'no reason is known')}`,
       advice: 'Fix the cause, and make a new backup.',
       command: 'backup create',
       mayNameAnything: true,
@@ -145,7 +145,7 @@ function damagedBackup({ backupId, damage }: BackupState, isLatest: boolean): No
   const putBack = `put the objects back from an earlier version or a copy of the bucket, and run \`vltava backup verify ${backupId}\``
   return {
     code: 'backup-damaged',
-    message: `${isLatest ? 'The latest' : 'An earlier'} backup, ${backupId}, is damaged in ${describeAffected(damage!)}. ${sentence(damage!.problem)}`,
+    message: `${isLatest ? 'The latest' : 'An earlier'} backup, ${backupId}, is damaged in ${describeAffected(damage!)}. ${withoutPeriod(damage!.problem)}`,
     topics: damage!.partitions.map(({ topic }) => topic),
     ...(isLatest
       ? { advice: `Make a full backup. To save this one, ${putBack}.`, command: 'backup create --full' }
@@ -154,6 +154,6 @@ function damagedBackup({ backupId, damage }: BackupState, isLatest: boolean): No
 }
 
 /** A message has no final period. */
-function sentence(text: string): string {
+function withoutPeriod(text: string): string {
   return text.replace(/\.$/, '')
 }

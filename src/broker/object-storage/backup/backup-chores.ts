@@ -270,7 +270,10 @@ export class BackupChores {
     }
   }
 
-  /** Deletes the journaled erasures, and the origins of topics, that concern no backup: none in the metadata, and none that only the store has. */
+  /**
+   * The store has a journal of erased keys, and notes on where restored topics came from (their origins), so that a restore can repeat
+   * erasures. This deletes the entries that concern no backup: none in the metadata, and none that only the store has.
+   */
   async #deleteUnusedErasures(): Promise<void> {
     const { stores, environment, image, freshImage } = this.#context
     const { clusterId, removedBackups } = image()

@@ -57,7 +57,9 @@ export function addBackupHandlers(router: AuthorizingRouter, context: StoreConte
   })
   router.handle(listBackups, listBackupsPolicy, async ({ body }) => {
     const { clusterId, backups } = await context.freshImage()
-    const listed = [...backups.values()].filter(({ backupId }) => (body.backupId ?? backupId) === backupId)
+    const listed = [...backups.values()].filter(
+      ({ backupId }) => body.backupId === null || backupId === body.backupId,
+    )
     return { body: { clusterId: clusterId!, backups: listed.map(asListed) } }
   })
   router.handle(listStoredBackups, perRequest(ACTIONS.alterCluster), async ({ body }) => ({
@@ -97,9 +99,9 @@ async function listStored(
 }
 
 /**
- * Marks a backup for deletion in the metadata; the chores then remove it. A pin is an object with which a restore keeps its backup from
- * deletion, and `force` removes the pins. The check for pins here only gives an early refusal. What protects a restore is a second check
- * by the chores, after they have written a deletion mark to the store.
+ * Marks a backup for deletion in the metadata; `BackupChores` then removes it. A pin is an object with which a restore keeps its backup
+ * from deletion, and `force` removes the pins. The check for pins here only gives an early refusal. What protects a restore is a second
+ * check by `BackupChores`, after it has written a deletion mark to the store.
  */
 async function markForDeletion(
   context: StoreContext,

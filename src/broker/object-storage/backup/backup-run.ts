@@ -1,5 +1,5 @@
-// Runs one backup. It takes a cut, has the leaders upload their partitions up to it, and seals the backup: it writes the contents file, and
-// commits the manifest to the metadata.
+// Runs one backup. It takes a *cut*, which is one end offset for each partition, chosen so that no transaction is split. It has the leaders
+// upload their partitions up to the cut, and then seals the backup: it writes the contents file, and commits the manifest to the metadata.
 //
 // A cut is outdated if a log loses records that the cut needs before they are uploaded. The run then takes another cut, and keeps each
 // partition's prefix, which is the start of its log that is uploaded already. The prefixes are also saved in checkpoints, from which
@@ -131,6 +131,7 @@ export class BackupRun {
     this.#tasks.cancel()
   }
 
+  /** Repeats cut and uploads until no partition needs another cut, and then seals the backup. */
   async #cutAndUpload(): Promise<void> {
     const cutter = new ClusterCutter(this.#context, this.#outages, this.#tasks)
     const earlier = await this.#retry(() => loadPrefixes(this.#context, this.#backup))
@@ -141,6 +142,7 @@ export class BackupRun {
       this.#progress.pausesCompaction = true
       await this.#retry(() => this.#report())
       const cut = await this.#retry(() => cutter.cut())
+      // Reuse no prefix whose objects may be in a backup that has been found damaged since the prefixes were last checked.
       const isDamaged = damagedInBackupsSince(cut.image, this.#prefixesAsOf)
       for (const key of this.#prefixes.keys()) if (isDamaged(key)) this.#prefixes.delete(key)
       this.#prefixesAsOf = cut.image.metadataOffset
@@ -182,7 +184,7 @@ export class BackupRun {
         return cleanupCompacts || hasKeyIndex
       }),
     )
-    const rank = (each: CutPartition): number =>
+    const uploadOrder = (each: CutPartition): number =>
       this.#shortLived.has(partitionKey(each.topicId, each.partition)) ? 0 : compacted.has(each) ? 1 : 2
     const progress = this.#progress
     progress.partitionCount = partitions.length
@@ -194,7 +196,7 @@ export class BackupRun {
       progress.pausesCompaction = compacted.size > 0
       progress.finishedPartitionCount++
     }
-    const ranked = partitions.toSorted((a, b) => rank(a) - rank(b))
+    const ranked = partitions.toSorted((a, b) => uploadOrder(a) - uploadOrder(b))
     const byLeader = groupBy(ranked, ({ leader }) => leader)
     await Promise.all(
       [...byLeader.values()].map((led) => forEachConcurrently(led, UPLOADS_PER_LEADER, upload)),

@@ -86,7 +86,7 @@ export class BackupVerifier {
       partition: each.partition,
       problem: describeOmissions({ partitions: [each], hasMore: false }),
     }))
-    const { leaves, end, ...totals } = await this.#nextLeaves(
+    const { leaves, next, ...totals } = await this.#nextLeaves(
       backup,
       cursor,
       VERIFY_STEP_OBJECTS_MAX - problems.length,
@@ -122,16 +122,16 @@ export class BackupVerifier {
     if (damaged.length > 0) await this.#catalog(store).find(manifest)
     const intactSince = damaged.length === 0 ? since : undefined
     if (this.#isOwn(backup))
-      await this.#record(manifest.backupId, damaged, end === null ? intactSince : undefined)
-    this.#lastOpened = end === null ? null : backup
-    return { manifest, next: end && { ...end, intactSince }, ...totals, problems }
+      await this.#record(manifest.backupId, damaged, next === null ? intactSince : undefined)
+    this.#lastOpened = next === null ? null : backup
+    return { manifest, next: next && { ...next, intactSince }, ...totals, problems }
   }
 
   async #nextLeaves(
     backup: OpenBackup,
     cursor: VerifyCursor,
     leavesMax: number,
-  ): Promise<{ leaves: PlacedLeaf[]; end: VerifyCursor | null; objectCount: number; sizeBytes: number }> {
+  ): Promise<{ leaves: PlacedLeaf[]; next: VerifyCursor | null; objectCount: number; sizeBytes: number }> {
     const leaves: PlacedLeaf[] = []
     const totals = { objectCount: 0, sizeBytes: 0 }
     for await (const leaf of this.#leavesFrom(backup, cursor)) {
@@ -140,9 +140,9 @@ export class BackupVerifier {
         totals.sizeBytes += leaf.found.sizeBytes
       }
       if (leaves.push(leaf) < leavesMax && totals.sizeBytes < STEP_BYTES) continue
-      return { leaves, end: { partitionCount: leaf.partitionCount, offset: leaf.endOffset }, ...totals }
+      return { leaves, next: { partitionCount: leaf.partitionCount, offset: leaf.endOffset }, ...totals }
     }
-    return { leaves, end: null, ...totals }
+    return { leaves, next: null, ...totals }
   }
 
   #isOwn({ store, manifest }: OpenBackup): boolean {
@@ -201,7 +201,7 @@ export class BackupVerifier {
   ): Promise<Pick<OpenBackup, 'manifest' | 'contents'>> {
     const backups = [...(await this.#context.freshImage()).backups.values()]
     const backup = backups.findLast(
-      (each) => each.status === 'complete' && (backupId ?? each.backupId) === each.backupId,
+      (each) => each.status === 'complete' && (backupId === null || each.backupId === backupId),
     )
     if (!backup?.manifest)
       throw new VltavaError(

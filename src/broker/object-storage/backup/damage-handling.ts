@@ -3,6 +3,10 @@
 //
 // Damage is a missing or corrupt object in the store, or a corrupt range of a local log. A backup does not upload everything: it shares the
 // objects of tiered partitions and, unless it is a full backup, those of earlier backups.
+//
+// A backup uploads each partition up to a *cut*: one end offset for each partition, chosen so that no transaction is split. It calls
+// `beforeCut`, takes the cut, and reports each upload step with `onStepDone` or `onStepFailed`. After the uploads it asks
+// `isDamagedSinceCut`. Damage can make it begin again with a new cut, as long as `mayCutAgain` holds.
 
 import { type ClusterImage, partitionOf } from '../../../core/metadata/cluster-image.ts'
 import { partitionDirectory } from '../../../core/object-storage/object-names.ts'
@@ -22,7 +26,7 @@ import type { CutPartition } from '../../cut/cluster-cut.ts'
 import { readyStore, type StoreContext } from '../common/store-context.ts'
 
 const POLL_MS = 100
-/** How long a backup waits for a repair, of objects or of a corrupt local log, that shows no progress. A full backup waits longer. */
+/** The longest wait of an incremental backup for a repair that shows no progress. */
 const PATIENCE_MS = 60_000
 /** After this number of cuts, a damaged partition is left out instead of causing another cut. So damage cannot fail the whole backup. */
 const CUTS_MAX = 4
@@ -63,18 +67,22 @@ export class DamageHandling {
     return this.#cutCount < CUTS_MAX
   }
 
-  /** Resolves when the leaders have repaired what they can. A full backup first reads the tiered objects, which it will share. */
+  /**
+   * Waits until the metadata lists no damaged range that awaits its repair, or until that list has not changed for `#patienceMs`. Before
+   * its first cut, a full backup also reads the tiered objects, which it will share.
+   */
   async beforeCut(): Promise<void> {
     const { environment, image, freshImage } = this.#context
     if (++this.#cutCount === 1 && this.#isFull)
-      for (const target of tieredPartitions(await this.#retry(freshImage))) await this.#check(target, true)
-    let seen = { text: '', atMs: 0 }
+      for (const target of tieredPartitions(await this.#retry(freshImage)))
+        await this.#check(target, { readsRecords: true })
+    let lastChange = { rangesJson: '', atMs: 0 }
     for (;;) {
-      const pending = tieredPartitions(image()).flatMap((target) => target.damage?.damaged ?? [])
+      const unrepaired = tieredPartitions(image()).flatMap((target) => target.damage?.damaged ?? [])
       const nowMs = environment.clock.monotonicMs()
-      const text = JSON.stringify(pending)
-      if (text !== seen.text) seen = { text, atMs: nowMs }
-      if (pending.length === 0 || nowMs >= seen.atMs + this.#patienceMs) return
+      const rangesJson = JSON.stringify(unrepaired)
+      if (rangesJson !== lastChange.rangesJson) lastChange = { rangesJson, atMs: nowMs }
+      if (unrepaired.length === 0 || nowMs >= lastChange.atMs + this.#patienceMs) return
       await this.#sleep(POLL_MS)
     }
   }
@@ -102,7 +110,7 @@ export class DamageHandling {
       return 'start-over'
     }
     if (!this.mayCutAgain) return 'omit'
-    await this.#check(target, false)
+    await this.#check(target, { readsRecords: false })
     return 'cut-again'
   }
 
@@ -113,6 +121,7 @@ export class DamageHandling {
     return untrustedRanges(damage).some((range) => overlaps(range, shared))
   }
 
+  /** How long to wait for a repair, of objects or of a local log. It stays below the stall timeout, which fails the whole backup. */
   get #patienceMs(): number {
     const limitMs = this.#context.settings.backup.stallTimeoutMs / 2
     return this.#isFull ? limitMs : Math.min(limitMs, PATIENCE_MS)
@@ -122,7 +131,10 @@ export class DamageHandling {
    * Checks the objects of a tiered partition, and records any damage, which starts its repair. It also has the leader try again to replace
    * the objects that are lost. A partition that is still being restored (`source`) is skipped.
    */
-  async #check({ topicId, partition }: TopicPartition, readsRecords: boolean): Promise<void> {
+  async #check(
+    { topicId, partition }: TopicPartition,
+    { readsRecords }: { readonly readsRecords: boolean },
+  ): Promise<void> {
     const { environment, image, damage: reporter } = this.#context
     const retry = this.#retry
     const remoteLog = partitionOf(image(), { topicId, partition })?.remoteLog

@@ -1,5 +1,7 @@
-// Writes erasures to the erasure journal in the object store before they are acknowledged, so that no restore can undo them. A cluster
-// without backups writes nothing.
+// An *erasure* removes all records of one key, and appends a *marker* to the partition. This file notes erasures in a journal in the object
+// store before they are acknowledged, so that the restore of an earlier backup can repeat them. A cluster without backups writes nothing.
+//
+// A backup's *cut* is the offsets at which it ends, one for each partition.
 import type { RequestOf, ResponseOf } from '../../../formats/protocol/api.ts'
 import type { eraseKeys } from '../../../formats/protocol/erasure.ts'
 import type { backUpPartition } from '../../../formats/protocol/peer/backups.ts'
@@ -70,8 +72,9 @@ export async function journalErasures(
 }
 
 /**
- * A leader's last step in a backup. The brokers remove the copies of erased records, such as dead letters, only within `eraseMaxLagMs`, so
- * the backup may have them. The notes let the restore of such a topic refuse them, even if the markers are gone by then.
+ * Notes the erasures that came shortly before a backup, as a leader's last step in it. The brokers remove the copies of erased records,
+ * such as dead letters, only within `eraseMaxLagMs`, so the backup may have them. The notes let the restore of such a topic refuse them,
+ * even if the markers are gone by then.
  */
 export async function journalRecentErasures(
   { environment: { clock, cpu, random }, stores, image, settings }: StoreContext,

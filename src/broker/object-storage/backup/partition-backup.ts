@@ -1,4 +1,5 @@
-// A leader's part in a backup: it uploads its partition up to the cut, one step for each request.
+// A leader's part in a backup: it uploads its partition up to the *cut*, one step for each request. The cut has the partition's bounds at a
+// moment that was chosen so that no transaction is split.
 //
 // The records below the cut's last stable offset form the stable prefix, whose objects the next backup can reuse. The rest, up to the cut's
 // high watermark, is the tail. It is uploaded for this backup alone, with added markers for the transactions that were open at the cut.

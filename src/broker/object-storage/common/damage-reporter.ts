@@ -1,5 +1,5 @@
-// Damage is a missing or corrupt object in the store. This file records it in the metadata, which makes the leader upload those records
-// again, and keeps a replica from deleting its own copy of them meanwhile.
+// Damage is a missing or corrupt object in the store. `DamageReporter` records it in the metadata, which makes the leader upload those
+// records again. `LocalCopyGuard` keeps a replica from deleting its own copy of them meanwhile.
 
 import { NEVER, type TaskLoop, type TaskRun } from '../../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../../base/log.ts'
@@ -32,9 +32,8 @@ interface Suspicion extends TopicPartition {
 }
 
 /**
- * Records damage in the metadata. A failed read only raises
- * a suspicion, which is checked first: a response may have been garbled in transit, and an object that the partition no longer refers to
- * may be gone for a good reason.
+ * Records damage in the metadata. A failed read only raises a suspicion, which is checked first: a response may have been garbled in
+ * transit, and an object that the partition no longer refers to may be gone for a good reason.
  */
 export class DamageReporter {
   readonly #context: FeatureContext

@@ -216,7 +216,8 @@ export class PrefixOwnership implements StoreGate {
     const chain = new ClaimChain(this.#context, this.#store)
     const after = await chain.claim(await chain.list(), request)
     // `keepId` is set in the metadata while unknown objects are spared. If it contradicts the request, this claim has not taken effect.
-    if (after.rivals.length > 0 || (ownershipOf(image()).keepId === null) !== (unknownObjects === 'delete'))
+    const keepsUnknown = ownershipOf(image()).keepId !== null
+    if (after.rivals.length > 0 || keepsUnknown !== (unknownObjects === 'keep'))
       throw this.#error('another claim was made at the same moment. Try again.')
     environment.log.warn('object-store-taken-over', {
       generation: after.ownership.generation,
@@ -251,7 +252,10 @@ export class PrefixOwnership implements StoreGate {
     if (this.#isOwnKey(key)) this.#changedAtGeneration = highestGeneration(ownershipOf(this.#context.image()))
   }
 
-  /** Whether local records may be deleted because the store has them. Another owner could delete their objects. */
+  /**
+   * Whether local records may be deleted because the store has them. That needs ownership, because another owner could delete their
+   * objects.
+   */
   async mayDelete(): Promise<boolean> {
     if (this.waitLeftMs !== null) return false
     const admitted = this.admit('delete', `${this.#context.image().clusterId}/`).then(() => true)

@@ -206,9 +206,10 @@ export class HistoryDownloader {
   }
 
   /**
-   * Whether this broker leads the partition, and every replica and standby has all restored records. An early log start alone does not
-   * prove that, because an empty log can have one too. So each must also have fsynced up to the end of the restored records. A partition
-   * that still has a `source` reads from its backup, and is not finished.
+   * Whether this broker leads the partition, and every replica has all restored records, as has every standby (a node that copies all
+   * partitions without being a replica). An early log start alone does not prove that, because an empty log can have one too. So each must
+   * also have fsynced up to the end of the restored records. A partition that still has a `source` reads from its backup, and is not
+   * finished.
    */
   #isOnAllReplicas(
     topicId: TopicId,

@@ -1,6 +1,10 @@
-// Repeats the erasures that this cluster has carried out since the backup of a topic. Their markers are appended to the backup's records
-// in objects of the new topic, before that topic exists. So every replica downloads them like the records, and no log has the records
-// without the markers when it starts to lead. A topic with a key index is always downloaded.
+// Keeps the restore of a topic from bringing back erased keys. An *erasure* removes all records of one key: it appends a *marker* to the
+// partition, and leaves a note in a journal in the object store. Only a topic with a key index can have erasures.
+//
+// `checkErasures` runs before the restore starts, and refuses it if an erasure cannot be repeated. During the restore, `readErasures` reads
+// the journal, and `withErasures` appends a marker for each erasure to the backup's records, in objects of the new topic, before that topic
+// exists. A topic with a key index is always downloaded, so every replica gets the markers together with the records, and no log has the
+// records without the markers when it starts to lead.
 
 import { forEachConcurrently } from '../../../base/async/concurrency.ts'
 import { toByteString } from '../../../base/bytes.ts'
@@ -44,7 +48,10 @@ function journalOf(
   return new ErasureJournal(stores.own ?? stores.open(url), clusterId, environment.cpu)
 }
 
-/** Call it before the restored topic exists, so that no erasure there precedes the note. */
+/**
+ * Notes in the store from which topic this one is restored (its *origin*), so that a later restore finds the erasures in both. Call it
+ * before the restored topic exists, so that no erasure there precedes the note.
+ */
 export async function noteOrigin(
   { stores, environment, image }: StoreContext,
   restore: TopicRestore,
@@ -116,10 +123,10 @@ export function planErasures(
 ): ReadonlyMap<PartitionIndex, readonly JournaledErasure[]> {
   const { topic, partitions } = backedUpTopic(restore)
   const { topicId, configs } = topic
-  const cuts = new Map(partitions.map(({ partition, highWatermark }) => [partition, highWatermark]))
+  const backupEnds = new Map(partitions.map(({ partition, highWatermark }) => [partition, highWatermark]))
   // A second marker would also erase the records that followed the first.
   const missing = erasures.filter(
-    (each) => each.topicId !== topicId || each.offset >= (cuts.get(each.partition) ?? 0),
+    (each) => each.topicId !== topicId || each.offset >= (backupEnds.get(each.partition) ?? 0),
   )
   if (missing.length > 0 && !hasKeyIndex(configs))
     throw new VltavaError(
@@ -130,7 +137,10 @@ export function planErasures(
   return groupBy(byKey.values(), ({ key }) => partitionForKey(key, partitions.length))
 }
 
-/** The step with markers after the records of its partitions. An attempt that is not committed leaves only garbage. */
+/**
+ * Returns the step of the restore with the markers added after the records of its partitions. An attempt that is not committed leaves only
+ * garbage.
+ */
 export async function withErasures(
   context: StoreContext,
   restore: TopicRestore,
@@ -256,7 +266,10 @@ async function findLaterMarkers(
   return markers
 }
 
-/** An erasure removes the copies of its records, such as dead letters and job results, from other topics. They have no markers that could be repeated. */
+/**
+ * Refuses a backup in which this topic has copies of erased records, such as dead letters and job results. An erasure removes those from
+ * other topics without leaving a marker there, so a restore cannot repeat it.
+ */
 async function checkCopies(context: StoreContext, restore: TopicRestore): Promise<void> {
   const { topic, partitions } = backedUpTopic(restore)
   if (!hasWorkerTopicPrefix(topic.name) && !(await holdsCopies(context, restore))) return

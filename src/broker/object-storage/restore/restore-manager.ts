@@ -127,7 +127,10 @@ export class RestoreManager {
     return this.#downloader.inPlaceTopics
   }
 
-  /** A sidelined broker does not join the ISRs, so a restore waits for it as for one that is down. */
+  /**
+   * A broker is *sidelined* while its disk is much worse than those of the others. It does not join the ISRs, so a restore waits for it as
+   * for one that is down.
+   */
   #sidelinedReplica(restore: RestoreState): string | null {
     const { nodeId, image, vitals } = this.#context
     const own =
@@ -156,7 +159,7 @@ export class RestoreManager {
     const image = await freshImage()
     const restores = [...image.restores.values()]
     const inPlace = inPlaceTopics(image)
-      .filter(({ topic }) => topic.name === (topicName ?? topic.name))
+      .filter(({ topic }) => topicName === undefined || topic.name === topicName)
       .slice(0, IN_PLACE_TOPICS_MAX)
     const isBusy = restores.some(isRestoreRunning) || inPlace.some(({ state }) => state === 'downloading')
     const reports: BrokerReport[] = []

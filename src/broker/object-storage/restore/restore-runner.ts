@@ -1,6 +1,6 @@
-// Carries out this broker's share of the running restores. One broker creates the metadata. Then each leader either copies its partitions'
-// objects into this cluster's store, or downloads them into its log. At the end, one broker removes the pin, the object that has kept the
-// backup from deletion. All work follows from the metadata, so it resumes after any failure.
+// Carries out this broker's share of the running restores. One broker creates the metadata. Then each partition's objects are either copied
+// into this cluster's store by its leader, or downloaded by its replicas, for which this file only waits. At the end, one broker removes
+// the pin, the object that has kept the backup from deletion. All work follows from the metadata, so it resumes after any failure.
 import { NEVER, type TaskLoop, type TaskRun } from '../../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../../base/log.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/pacing.ts'
@@ -198,11 +198,15 @@ export class RestoreRunner {
     const catalog = catalogAt(this.#context, restore.url)
     const contents = await catalog.readContents(await catalog.readManifest(restore))
     const steps = planRestore(contents, restore)
-    const single = restore.topic && { ...restore, topic: restore.topic, contents }
-    const erasures = single ? await readErasures(this.#context, single) : []
+    const singleTopic = restore.topic && { ...restore, topic: restore.topic, contents }
+    // The keys that were erased from the topic since the backup must stay erased.
+    const erasures = singleTopic ? await readErasures(this.#context, singleTopic) : []
     for (let index = restore.stepCount; index < steps.length && !this.#context.tasks.isStopped; index++) {
-      const progress = single && index === 0 ? await this.#prepareTopic(single, erasures) : undefined
-      const step = single ? await withErasures(this.#context, single, steps[index]!, erasures) : steps[index]!
+      const progress =
+        singleTopic && index === 0 ? await this.#prepareTopic(singleTopic, erasures) : undefined
+      const step = singleTopic
+        ? await withErasures(this.#context, singleTopic, steps[index]!, erasures)
+        : steps[index]!
       const disks =
         step.type === 'topics' && restore.history === 'download-if-fits'
           ? {
@@ -222,8 +226,8 @@ export class RestoreRunner {
   }
 
   /**
-   * Brings back the timers of a topic that is restored by itself, and how far its groups had read it. Resolves to undefined if there is
-   * nothing to report.
+   * Brings back the timers (delayed records and schedules) of a topic that is restored by itself, and how far its groups had read it.
+   * Resolves to undefined if there is nothing to report.
    */
   async #prepareTopic(
     restore: RestoreState & TopicRestore,

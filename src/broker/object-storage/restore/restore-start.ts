@@ -219,13 +219,13 @@ function findEqualRestore(image: ClusterImage, request: StartRequest): string | 
     .find(
       ({ url, backupId, topic, configs, download, status, history, groups }) =>
         url === request.url &&
-        backupId === (request.backupId ?? backupId) &&
+        (request.backupId === null || backupId === request.backupId) &&
         topic?.name === request.topic?.name &&
         topic?.originalName === request.topic?.originalName &&
         (topic === null || status === 'creating' || image.topics.has(topic.topicId)) &&
         (download || !request.download) &&
-        (history ?? historyOf(request)) === historyOf(request) &&
-        (request.groups ?? groups !== undefined) === (groups !== undefined) &&
+        (history === undefined || history === historyOf(request)) &&
+        (request.groups === undefined || request.groups === (groups !== undefined)) &&
         isSameConfigs(toConfigMap(configs), toConfigMap(request.configs)),
     )?.restoreId
 }
@@ -267,7 +267,10 @@ function checkClusterRestore(
     )
 }
 
-/** Any broker may come to run the restore, so each must be able to repeat its erasures and to bring back its timers. */
+/**
+ * Any broker may come to run the restore, so each must be able to erase the keys again that were erased since the backup, and to bring back
+ * the topic's timers (delayed records and schedules).
+ */
 async function checkTopicRestore(
   context: StoreContext,
   restore: TopicRestore,
@@ -312,6 +315,7 @@ async function checkBrokers(
   }
 }
 
+/** @param knowsErasures whether this cluster has a journal of the keys that were erased since the backup, so that they stay erased */
 function warningsOf(
   image: ClusterImage,
   contents: BackupContents,

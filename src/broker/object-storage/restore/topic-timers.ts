@@ -1,6 +1,6 @@
-// When a single topic is restored under its name, this file brings back its delayed records and schedules. It reads the backup's
-// `__vltava_timers`, and sends the topic's pending timers to their leaders, with the topic's new id. The topic is created only afterwards,
-// and nothing is published before that, so a broker that takes over the restore simply does it all again.
+// When a single topic is restored under its name, this file brings back its *timers*: delayed records, and schedules, which repeat. It
+// reads the backup's `__vltava_timers`, and sends the topic's pending timers to their leaders, with the topic's new id. The topic is
+// created only afterwards, and nothing is published before that, so a broker that takes over the restore simply does it all again.
 import { toByteString } from '../../../base/bytes.ts'
 import { groupBy } from '../../../base/collections.ts'
 import { isOfDeletedUser, withUserStamp } from '../../../core/timers/schedules.ts'
@@ -38,7 +38,8 @@ export async function restoreTopicTimers(
   const { contents, topic } = restore
   // Under another name, a timer could be published twice: to the original and to its copy.
   if (topic.name !== topic.originalName) return []
-  // An erasure whose marker the backup has ended its timers before the backup, so the key's pending timers are later ones.
+  // Leave out the timers of keys that were erased after the backup. An erasure that is in the backup has ended its timers already, so the
+  // pending timers of such a key are later ones, and stay.
   const repeated = [...planErasures(restore, erasures).values()].flat()
   const erasedKeys = new Set(repeated.map(({ key }) => toByteString(key)))
   const timersTopicId = contents.image.topicIds.get(TIMERS_TOPIC)
@@ -96,7 +97,10 @@ async function* readPendingTimers(
   yield timers
 }
 
-/** The timer for the new topic; null for the schedule of a user that was deleted. */
+/**
+ * The timer for the new topic; null for the schedule of a user that was deleted. A schedule's *user stamp* is a cluster id and a metadata
+ * offset at which its user existed, which tells that user from a later one of the same name.
+ */
 function toRestored(
   { environment: { cpu }, image }: StoreContext,
   { topic, contents }: TopicRestore,
@@ -104,8 +108,8 @@ function toRestored(
 ): Timer | null {
   const timer = withUserStamp(stored, contents.image, cpu)
   // The users of another cluster do not come with a topic, so their absence here is no deletion.
-  const knowing = contents.image.clusterId === image().clusterId ? image() : contents.image
-  if (isOfDeletedUser(stored, contents.image, cpu) || isOfDeletedUser(timer, knowing, cpu)) return null
+  const usersImage = contents.image.clusterId === image().clusterId ? image() : contents.image
+  if (isOfDeletedUser(stored, contents.image, cpu) || isOfDeletedUser(timer, usersImage, cpu)) return null
   return {
     ...withUserStamp(timer, image(), cpu),
     storedKey: storedKeyOf(cpu.encodeUtf8(topic.topicId), idOf(timer)),

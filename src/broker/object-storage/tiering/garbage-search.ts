@@ -1,7 +1,9 @@
-// Finds the garbage among the listed keys of the object store: the objects that no partition and no backup refers to. Every key starts as a
-// candidate, and a walk through the manifests of the partitions and of all backups keeps those that it reaches.
+// Finds the garbage among the listed keys of the object store: the objects that no partition and no backup refers to. Every object that no
+// leader can commit any more starts as a candidate, and a walk through the manifests of the partitions and of all backups keeps those that
+// it reaches.
 //
-// After a takeover or a recovery, the same search makes the list of the objects that must be spared.
+// After this cluster has taken over the store from a copy of itself, or was recovered by force, the same search lists the objects that the
+// metadata does not name. Those must be spared (`KeptObjects`).
 import { forEachConcurrently } from '../../../base/async/concurrency.ts'
 import { groupBy } from '../../../base/collections.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'

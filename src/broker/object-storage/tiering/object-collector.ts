@@ -5,7 +5,7 @@
 // 1. List the keys.
 // 2. Get metadata that is newer than the listing, with no backup running. Every listed object then belongs to a topic that this metadata
 //    has seen, and every backup that wrote or reused one has ended.
-// 3. Find the garbage (core/object-storage/garbage.ts). Spare the objects that were unknown when this cluster took over the store or was
+// 3. Find the garbage (garbage-search.ts). Spare the objects that were unknown when this cluster took over the store or was
 //    recovered, because they may be the only copy of what the former cluster uploaded (`KeptObjects`).
 // 4. Wait for readers that began with older metadata (OBJ-12), and delete.
 import { forEachConcurrently } from '../../../base/async/concurrency.ts'
@@ -197,6 +197,7 @@ export class ObjectCollector {
     let isComplete = true
     let failures = 0
     await forEachConcurrently(garbage, COLLECTOR_CONCURRENCY, async (object) => {
+      // Once any of these conditions has failed, the remaining objects are skipped.
       isComplete &&= this.#mayCollect && failures < CONSECUTIVE_FAILURES_MAX
       isComplete &&= ownershipOf(image()).keepId === pass.keepId
       if (!isComplete || mayBeRestored(object, image())) return

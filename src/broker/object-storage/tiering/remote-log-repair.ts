@@ -198,6 +198,7 @@ export class RemoteLogRepair {
   }
 }
 
+/** Charges a third of the bytes against the rate limit of uploads, as each pass of an upload does. */
 function throttleRepair({ uploader, settings }: TieringContext, bytes: number): Promise<void> {
   return uploader.throttle(bytes / 3, settings.remote.access.timeoutMs / 4)
 }
@@ -229,8 +230,7 @@ interface Survey {
  * Finds the batches of a damaged object wherever they still are: on the leader's disk, on that of another replica, in the intact blocks of
  * the object, or in objects that have lost their index or manifest. Offset and leader epoch identify a batch, so the sources can be mixed,
  * and a replica need not be in sync.
- * A data object has the batches, and its index says where
- * they are. A copy is the same batch in any of the sources.
+ * A data object has the batches, and its index says where they are.
  */
 class RecordCopies {
   readonly #context: TieringContext
@@ -305,8 +305,8 @@ class RecordCopies {
   }
 
   /**
-   * The aborted transactions that end at or after the offset, from the last object's index; null if that is lost too. A `loading` leader
-   * needs this, because it has no transaction markers beyond the objects.
+   * The aborted transactions that end at or after the offset, from the last object's index; null if that is lost too. A `loading` leader,
+   * which is elected but whose log does not continue the objects yet, needs this, because it has no transaction markers beyond them.
    */
   async #abortedAfter(offset: Offset): Promise<readonly AbortedTransaction[] | null> {
     const role = this.#role

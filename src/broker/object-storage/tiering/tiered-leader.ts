@@ -1,6 +1,6 @@
 // Decides what the leader of a tiered partition does next with its remote log (its part in the object store): a repair, retention, an
 // upload or a requested deletion. `TieringManager` calls `step` whenever `hasWork` is true. It keeps no durable state, so a successor goes
-// on from the metadata alone.
+// on from the metadata alone. `LoadingLeader` does the repairs and deletions for an elected leader that cannot serve yet.
 
 import { AssertionError } from '../../../base/assert.ts'
 import type { TaskRun } from '../../../base/async/task-scope.ts'
@@ -133,6 +133,7 @@ export class TieredLeader {
     }
   }
 
+  /** In this order, each if it is due: a repair, retention, and then one upload or else the abandonment of uncommitted objects. */
   async #runStep(run: TaskRun): Promise<void> {
     const writer = this.#writer
     if (this.#repair.isDue)
@@ -205,8 +206,9 @@ export class TieredLeader {
     this.#knownObjects = known
     const dataObjects = range.manifest === null ? [] : reader.dataObjects(this.#writer.objects, range)
     const limits = { retentionMs, retentionBytes, time }
-    const wholeParts = await planTieredRetention(this.role, { range, dataObjects, known }, limits)
-    const plan = wholeParts ?? (await this.#overdueRecords.plan(this.role, limits))
+    // Delete whole objects and segments if any have expired. Otherwise the log start may move into one, past its long-expired records.
+    const wholeObjectsPlan = await planTieredRetention(this.role, { range, dataObjects, known }, limits)
+    const plan = wholeObjectsPlan ?? (await this.#overdueRecords.plan(this.role, limits))
     if (plan === null) return
     const offset = retentionWaitsForQueues
       ? await queueRetention.deletableBelow(this.role, plan.logStartOffset)
@@ -215,18 +217,18 @@ export class TieredLeader {
     const isHeld = offset < plan.logStartOffset
     if (isHeld && offset <= log.logStartOffset) return
     // Drop the plan if an operator has changed the retention configs while the store was being read. The next check plans again.
-    const now = log.settings
+    const current = log.settings
     if (
-      now.retentionWaitsForQueues !== retentionWaitsForQueues ||
-      !now.cleanupDeletes ||
-      now.retentionMs !== retentionMs ||
-      now.retentionBytes !== retentionBytes
+      current.retentionWaitsForQueues !== retentionWaitsForQueues ||
+      !current.cleanupDeletes ||
+      current.retentionMs !== retentionMs ||
+      current.retentionBytes !== retentionBytes
     )
       return
     await this.#writer.advanceStart(offset)
     const deleted = isHeld ? { logStartOffset: offset, cause: plan.cause } : plan
     environment.log.info('log-retention', { topicId, partition, ...deleted })
-    this.#isRetentionDue ||= !isHeld && wholeParts?.objects === RETENTION_OBJECTS_MAX
+    this.#isRetentionDue ||= !isHeld && wholeObjectsPlan?.objects === RETENTION_OBJECTS_MAX
   }
 
   #report(

@@ -48,6 +48,7 @@ export async function planTieredRetention(
   limits: TimedLimits,
 ): Promise<TieredRetentionPlan | null> {
   const { log } = role
+  // An *arrival mark* is the offset at which the log ended at some time. It dates records whose timestamps are old or in the future.
   const withArrivals = (): TimedRetentionLimits => ({ ...limits, arrivals: log.arrivals.marks })
   let leftBytes = range.sizeBytes
   if (limits.retentionBytes !== null)
@@ -62,7 +63,7 @@ export async function planTieredRetention(
   }
   const segments = await segmentsAfter(log, range.endOffset, withArrivals())
   const { deletableBelow } = role
-  // Take the marks anew, because the segments may have got old records in the meantime.
+  // Read the arrival marks again, because the segments may have got old records in the meantime.
   const local = planRetention(
     { segments, logStartOffset: log.logStartOffset, deletableBelow },
     withArrivals(),
