@@ -1,6 +1,6 @@
-// Writes the dead letters of one share partition, with the broker's own permissions (KIP-1191). The order is: store the failed records in
-// the state "archiving", write their letters, store them as finished. So a failover can repeat a letter, but not lose one. Unlike Kafka,
-// the writer never gives up.
+// A dead letter is a copy of a record that has failed for good. This file writes those of one share partition, with the broker's own
+// permissions (KIP-1191). The order is: store the failed records in the state "archiving", write their letters, store them as finished. So
+// a failover can repeat a letter, but not lose one. Unlike Kafka, the writer never gives up.
 
 import { AdaptiveTimeout } from '../../base/async/deadlines.ts'
 import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'

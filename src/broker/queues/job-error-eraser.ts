@@ -1,5 +1,5 @@
-// A queue's stored state has the error texts of failed jobs, which may quote their records. This file removes the texts of erased jobs,
-// whether or not a worker runs (ADR 117).
+// A queue's stored state has the error texts of failed jobs, which may quote their records. When all records of a key are *erased* on
+// request, this file removes the texts of their jobs too, whether or not a worker runs (ADR 117).
 //
 // The rule needs no memory of what was erased: an error goes if the log no longer shows a record that failed with it. So a new leader
 // finishes the work of any earlier one.
@@ -110,7 +110,10 @@ export class JobErrorEraser {
       const id = { groupId, topicId: role.topicId, partition: role.partition }
       const view = await viewIfExists(this.#context, id)
       if (view === null) continue
-      const gone = await this.#findGone(role, [view.current, view.stored()].flatMap(offsetsWithErrors))
+      const gone = await this.#findErasedRanges(
+        role,
+        [view.current, view.stored()].flatMap(offsetsWithErrors),
+      )
       if (gone.length === 0) continue
       await withLoadedHost(this.#context, { ...id, timeoutMs: LOAD_TIMEOUT_MS }, async (host, loaded) => {
         for (const { firstOffset, lastOffset } of gone) loaded.core.forgetErrors(firstOffset, lastOffset)
@@ -126,7 +129,7 @@ export class JobErrorEraser {
    * Takes ranges of jobs that share an error text, and returns those that have no record left. In any other range, the text is also the
    * error of a job that is not erased.
    */
-  async #findGone(role: LeaderRole, ranges: readonly OffsetRange[]): Promise<OffsetRange[]> {
+  async #findErasedRanges(role: LeaderRole, ranges: readonly OffsetRange[]): Promise<OffsetRange[]> {
     const firstOffsets = [...new Set(ranges.map(({ firstOffset }) => firstOffset))].sort((a, b) => a - b)
     const singles = firstOffsets.map((offset) => ({ firstOffset: offset, lastOffset: offset }))
     const present = await this.#findRecords(role, singles, singles.length)

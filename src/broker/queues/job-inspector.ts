@@ -49,6 +49,7 @@ export class JobInspector {
     return this.admit(() => this.#describe(request, showsContent))
   }
 
+  /** Runs a request within `REQUESTS_IN_FLIGHT_MAX`, and reports failures of the object store under the codes that consumers know. */
   async admit<Result>(serve: () => Promise<Result>): Promise<Result> {
     if (this.#requestCount >= REQUESTS_IN_FLIGHT_MAX)
       throw new VltavaError(
@@ -198,11 +199,12 @@ export async function scanJobRecords(
 ): Promise<ScannedJobs> {
   const records = new Map<Offset, JobRecord>()
   let index = 0
-  const firstWanted = (from: Offset): Offset => {
+  /** Moves `index` past the ranges that end below `from`, and returns the first wanted offset from there on; infinite if none is left. */
+  const advanceTo = (from: Offset): Offset => {
     while (index < ranges.length && ranges[index]!.lastOffset < from) index++
     return Math.max(from, ranges[index]?.firstOffset ?? Number.POSITIVE_INFINITY)
   }
-  let offset = firstWanted(replica.log.logStartOffset)
+  let offset = advanceTo(replica.log.logStartOffset)
   let spentBytes = 0
   while (index < ranges.length && spentBytes < SCAN_MAX_BYTES) {
     if (replica.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
@@ -223,14 +225,14 @@ export async function scanJobRecords(
         spentBytes += decompressed?.length ?? 0
         const cursor = new RecordCursor(batch, decompressed)
         while (offset < endOffset && cursor.next()) {
-          offset = firstWanted(Math.max(offset, cursor.offset))
+          offset = advanceTo(Math.max(offset, cursor.offset))
           if (offset !== cursor.offset) continue
           if (key !== null && (cursor.keyBytes < 0 || !equalBytes(cursor.key()!, key))) continue
           records.set(offset, toJobRecord(cursor, showsContent))
-          if (records.size === limit) return { records, nextOffset: firstWanted(offset + 1) }
+          if (records.size === limit) return { records, nextOffset: advanceTo(offset + 1) }
         }
       }
-      offset = firstWanted(Math.max(offset, endOffset))
+      offset = advanceTo(Math.max(offset, endOffset))
     }
   }
   return { records, nextOffset: offset }

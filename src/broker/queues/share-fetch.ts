@@ -113,7 +113,7 @@ interface ShareFetchOptions {
   readonly demand: MemberDemand
   readonly request: ShareFetchRequest
   readonly targets: readonly FetchTarget[]
-  /** The rotation that chose the first target. A delivery moves it on. */
+  /** Chose the first target, so that the member's fetches begin with each partition in turn. A delivery moves it on. */
   readonly rotation: PartitionRotation
   /** The partitions that have no host. */
   readonly failed: ShareFetchPartitionResult[]
@@ -176,7 +176,7 @@ export class ShareFetch implements ParkedShareFetch {
     this.#offerSlots(this.slotCount, (host) => host.turns.add(this))
     this.#isParked = true
     this.#options.demand.onParked()
-    this.#explain()
+    this.#recordBlockages()
     this.#armTimer(
       this.isExpired ? PREPARATION_WAIT_MS : Math.min(request.maxWaitMs, SHARE_FETCH_WAIT_MAX_MS),
     )
@@ -208,6 +208,7 @@ export class ShareFetch implements ParkedShareFetch {
         else isPreparing = true
       }
     }
+    // That target matters only to a fetch that acquires, and only if the coordinator is likely to grant its permits at once.
     if (requesting !== null && (this.isWatching || !this.#expectsPermits())) requesting = null
     // An empty response would send the member to its less urgent topics, although no limit is reached.
     isPreparing ||= requesting !== null
@@ -235,7 +236,7 @@ export class ShareFetch implements ParkedShareFetch {
     const { demand, targets, request, onComplete } = this.#options
     if (this.isWatching && request.maxWaitMs <= 0) this.#failUnconfirmed()
     this.#isDone = true
-    const blockage = this.#explain()
+    const blockage = this.#recordBlockages()
     this.#timer?.cancel()
     this.#endMemoryWait?.()
     const expectsFetch = this.#expectMember()
@@ -308,7 +309,7 @@ export class ShareFetch implements ParkedShareFetch {
   }
 
   /** Lets each partition record why it holds back records, and returns the blockage that has lasted longest. */
-  #explain(): PartitionBlockage | undefined {
+  #recordBlockages(): PartitionBlockage | undefined {
     const wantsRecords = !this.isWatching && this.#results.every(({ error }) => error !== null)
     let longest: PartitionBlockage | undefined
     for (const target of this.#options.targets) {
@@ -368,8 +369,8 @@ export class ShareFetch implements ParkedShareFetch {
     const { mode, skipsErasures } = request
     const nowMs = this.#clock.monotonicMs()
     const maxBytes = Math.min(request.maxBytes, reservation.maxBytes)
-    const share = this.#share(ready, nowMs)
-    let maxRecords = share
+    const recordLimit = this.#recordLimit(ready, nowMs)
+    let maxRecords = recordLimit
     let sizeBytes = 0
     let heldBytes = 0
     for (const target of ready) {
@@ -397,8 +398,8 @@ export class ShareFetch implements ParkedShareFetch {
           this.#fail(target, toPartitionError(toConsumerError(error)))
       }
     }
-    this.#acquiredCount += share - maxRecords
-    this.#options.demand.onAcquired(share - maxRecords, nowMs)
+    this.#acquiredCount += recordLimit - maxRecords
+    this.#options.demand.onAcquired(recordLimit - maxRecords, nowMs)
     reservation.resize(heldBytes)
   }
 
@@ -411,10 +412,10 @@ export class ShareFetch implements ParkedShareFetch {
   }
 
   /**
-   * The most records that this fetch may take. In the mode `cut`, which native members use, a small number of waiting records is divided
-   * among the members.
+   * The most records that this fetch may take. In the mode `cut`, in which native members get only their own records, a small number of
+   * waiting records is divided among the members.
    */
-  #share(ready: readonly FetchTarget[], nowMs: number): number {
+  #recordLimit(ready: readonly FetchTarget[], nowMs: number): number {
     const { demand, request } = this.#options
     const { maxRecords, mode } = request
     const { members } = ready[0]!.host.turns
@@ -440,7 +441,7 @@ export class ShareFetch implements ParkedShareFetch {
     const extendedMs = this.#expectsRecords() ? request.maxWaitMs + request.extraWaitMs : 0
     const leftMs = this.#arrivedAtMs + Math.max(PREPARATION_WAIT_MS, extendedMs) - this.#clock.monotonicMs()
     if (leftMs >= 1) {
-      this.#explain()
+      this.#recordBlockages()
       this.#armTimer(Math.min(leftMs, PREPARATION_WAIT_MS))
       return
     }

@@ -1,5 +1,7 @@
 // Reads a log for one share partition, and caches the last reads. Members take a few records each, so without the cache a large batch would
 // be read and decompressed again for every fetch. A member acquires records synchronously; a read from a file only fills the cache.
+//
+// Reads leave out *erased* records: those of a key that was removed on request, which can stay on the disk for a while.
 
 import { countWhile } from '../../base/collections.ts'
 import { type ReadBatch, toReadBatches } from '../../core/queues/response-batches.ts'

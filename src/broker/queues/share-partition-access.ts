@@ -1,5 +1,5 @@
 // Gives requests about jobs access to a share partition at its leader, whether or not a worker runs: a view to inspect it, or its loaded
-// host to change it.
+// *host*, the object that serves it in memory, to change it. A job is a record of a queue (share group).
 
 import type { ReadableOffsets } from '../../core/queues/job-status.ts'
 import type { SharePartitionState } from '../../core/queues/share-partition.ts'

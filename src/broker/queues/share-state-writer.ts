@@ -66,7 +66,7 @@ export class ShareStateWriter implements PartitionWriter {
   #confirmed = { sequence: 0, startedAtMs: Number.NEGATIVE_INFINITY, atMs: Number.NEGATIVE_INFINITY }
   #stopError: VltavaError | null = null
 
-  /** @param onWriteStarted returns what the write reports about permits */
+  /** @param onWriteStarted returns what the write reports about permits, which deliveries need under a concurrency or rate limit */
   constructor(
     context: HostContext,
     core: SharePartition,
