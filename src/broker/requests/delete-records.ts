@@ -29,7 +29,10 @@ const MARKER_WAIT_MAX_MS = 2_000
 interface DeletionFeatures {
   /** Commits the log start offset of a tiered partition to the metadata. Returns null for a log that is only local. */
   readonly commitLogStart?: (partition: Partition, offset: Offset) => Promise<void> | null
-  /** For a partition with a key index: waits until the erasures below the offset need their markers no more, or throws. */
+  /**
+   * For a partition with a key index: waits until the keys that were erased below the offset no longer need the tombstones that record
+   * this, or throws.
+   */
   readonly beforeDeletion?: (partition: Partition, offset: Offset, timeoutMs: number) => Promise<void>
 }
 
@@ -54,9 +57,9 @@ export class DeleteRecordsHandler {
   async #delete(request: PartitionRequest, deadlineMs: number): Promise<PartitionResponse> {
     try {
       const partition = this.#registry.require(partitionKey(request.topicId, request.partition))
-      const givenUp = this.#giveUpObjects(partition, request.beforeOffset)
-      if (givenUp !== null) {
-        await this.#whenCommitted(givenUp, deadlineMs)
+      const commitWithoutRole = this.#giveUpObjects(partition, request.beforeOffset)
+      if (commitWithoutRole !== null) {
+        await this.#whenCommitted(commitWithoutRole, deadlineMs)
         return {
           error: null,
           logStartOffset: Math.max(request.beforeOffset!, partition.remote!.remoteLog.range.startOffset),

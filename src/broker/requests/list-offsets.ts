@@ -47,7 +47,7 @@ type TargetPartition = Omit<PartitionRequest, 'spec'>
 
 interface SearchedLog {
   readonly role: LeaderRole
-  /** The leader's log as consumers read it. */
+  /** The leader's log as consumers read it: without the records of erased keys. */
   readonly readable: Replica
 }
 
@@ -102,7 +102,12 @@ export class ListOffsetsHandler {
     const key = partitionKey(target.topicId, target.partition)
     await this.#registry.whenLogCreated(key, LOG_CREATION_WAIT_MS, 'read')
     const role = this.#requireLeader(target)
-    const found = await this.#lookUp(this.#searched(target, role), spec, consumerBound(isolation), timeoutMs)
+    const found = await this.#lookUp(
+      this.#searchedLog(target, role),
+      spec,
+      consumerBound(isolation),
+      timeoutMs,
+    )
     if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
     return found === null ? null : { ...found, leaderEpoch: role.log.epochs.epochAt(found.offset) }
   }
@@ -119,7 +124,7 @@ export class ListOffsetsHandler {
     return role
   }
 
-  #searched({ topicId, partition: index }: TargetPartition, role: LeaderRole): SearchedLog {
+  #searchedLog({ topicId, partition: index }: TargetPartition, role: LeaderRole): SearchedLog {
     const partition = this.#registry.require(partitionKey(topicId, index))
     return { role, readable: unerased(role, partition, this.#erasures) }
   }
@@ -143,7 +148,11 @@ export class ListOffsetsHandler {
     })
   }
 
-  /** Walks that need reads run one at a time. One that needs the object store throws `wouldWait`, and is repeated outside that queue. */
+  /**
+   * A *walk* counts the records that a consumer would get from an offset on, which offsets alone do not tell because of markers, aborts and
+   * compaction. Walks that need reads run one at a time. One that needs the object store throws `wouldWait`, and is repeated outside that
+   * queue.
+   */
   #walk({ role, readable }: SearchedLog, walk: Walk): Promise<Walked> {
     const { fromOffset, untilOffset, count } = walk
     const lowestOffset = Math.min(fromOffset, Math.max(untilOffset, fromOffset - count))
@@ -158,6 +167,7 @@ export class ListOffsetsHandler {
     })
   }
 
+  /** Looks up the offset of the spec. If the request has a *shift*, it then moves by a number of records, which takes a walk. */
   async #handlePartition(
     request: PartitionRequest,
     { isolation, partitions }: Request,
@@ -166,14 +176,14 @@ export class ListOffsetsHandler {
       const role = this.#requireLeader(request)
       const { spec } = request
       const bound = consumerBound(isolation)
-      const searched = role.bounds
-      const searchedEndOffset = searched[bound]
+      const boundsBefore = role.bounds
+      const searchedEndOffset = boundsBefore[bound]
       const lookup: OffsetSpec = spec.type === 'timestamp' ? { ...spec, type: 'start-by-time' } : spec
-      const log = this.#searched(request, role)
+      const log = this.#searchedLog(request, role)
       let offset = (await this.#lookUp(log, lookup, bound))?.offset ?? null
       // Without an offset, the consumer would start at the last stable offset, before records that are too old.
-      if (offset === null && searchedEndOffset < searched.highWatermark)
-        offset = Math.max(searched.highWatermark, role.log.logStartOffset)
+      if (offset === null && searchedEndOffset < boundsBefore.highWatermark)
+        offset = Math.max(boundsBefore.highWatermark, role.log.logStartOffset)
       const shift = offset === null ? undefined : requestedShift(request, offset, role.bounds)
       let counted: Walked | undefined
       if (shift !== undefined) {
