@@ -1,5 +1,9 @@
-// Takes cuts for the standbys. Transactions cannot end while a cut is taken, so this runs on an ordinary broker and not on the standby,
-// whose slow link would prolong that pause.
+// Takes cuts for the standbys. A *standby* is a node, usually in another region, that copies every partition without being a replica. A
+// *cut* is one end offset for each partition, chosen so that no transaction is split. Once a standby has the records up to a cut, that is
+// its *point*, to which a recovery there takes its logs back.
+//
+// Transactions cannot end while a cut is taken, so this runs on an ordinary broker and not on the standby, whose slow link would prolong
+// that pause.
 import { type ClusterImage, partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { takeStandbyCut } from '../../formats/protocol/peer/backups.ts'

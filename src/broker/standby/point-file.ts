@@ -1,5 +1,6 @@
-// The file in which a standby keeps its point: the offsets, one range for each partition, at which its logs are consistent with each
-// other. A recovery takes the standby's logs back to that point (ADR 111).
+// A *standby* is a node that copies every partition, so that the cluster can be recovered on it. This is the file in which it keeps its
+// *point*: the offsets, one range for each partition, at which its logs are consistent with each other. A recovery takes the standby's logs
+// back to that point (ADR 111).
 import { integer, nullable, SchemaError, struct, text } from '../../base/schema.ts'
 import { PointCopies } from '../../io/storage/directory/log-copies.ts'
 import { AtomicFile, type FileDependencies, isObject } from '../../io/storage/files/atomic-file.ts'

@@ -1,5 +1,9 @@
-// Moves a standby's point forward (ADR 111). It requests a cut from an ordinary broker, waits until the logs and the metadata on this disk
-// have reached the cut, and stores it as the new point. Only one cut is pursued at a time, or a standby that lags would never reach any.
+// Moves a standby's point forward (ADR 111). A *standby* is a node, usually in another region, that copies every partition and the metadata
+// without being a replica. A *cut* is one end offset for each partition, chosen so that no transaction is split. The *point* is the latest
+// cut whose records the standby has on its disk, and a recovery there takes the logs back to it.
+//
+// The keeper requests a cut from an ordinary broker, waits until the logs and the metadata on this disk have reached the cut, and stores it
+// as the new point. Only one cut is pursued at a time, or a standby that lags would never reach any.
 //
 // `PointGuard` stores the point, and keeps the records that it needs on the disk. An obstacle is the reason why the point does not advance,
 // which operators see in the standby's status.
@@ -84,8 +88,8 @@ export class PointKeeper {
   }
 
   /**
-   * Resolves to null once no recovery can go back to before this call, and to the obstacle if that takes longer than `timeoutMs`. A standby
-   * without a point has nothing to go back to.
+   * Begins the next attempt ahead of its time. Resolves to null once no recovery can go back to before this call, and to the obstacle if
+   * that takes longer than `timeoutMs`. A standby without a point has nothing to go back to.
    */
   async advanceEarly(timeoutMs: number): Promise<string | null> {
     const { pointGuard, tasks, environment } = this.#context

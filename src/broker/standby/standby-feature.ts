@@ -1,6 +1,10 @@
-// Wires up both sides of a standby. On the standby, the `PointKeeper` requests a cut, waits until the logs on its disk have reached it, and
-// stores it as the new point. On an ordinary broker, the `CutService` takes those cuts. The `StandbyDialer` connects to silent standbys, to
-// learn whether an operator has recovered the cluster on one of them.
+// Wires up both sides of a *standby*: a node, usually in another region, that copies every partition and the metadata without being a
+// replica, so that the cluster can be recovered on it.
+//
+// On the standby, the `PointKeeper` requests a *cut*, which is one end offset for each partition, chosen so that no transaction is split.
+// It waits until the logs on its disk have reached the cut, and stores it as the new *point*, to which a recovery takes the logs back. On
+// an ordinary broker, the `CutService` takes those cuts. The `StandbyDialer` connects to silent standbys, to learn whether an operator has
+// recovered the cluster on one of them.
 //
 // This file also serves `describe-standbys`. A standby's report gives the age of its point, and the obstacle that keeps it from advancing.
 
