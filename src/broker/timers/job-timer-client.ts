@@ -1,5 +1,6 @@
-// A delayed job with an id waits as a timer, whose id is derived from the job's key and id. A broker uses this file to look up, add or
-// cancel such timers at the leaders of the timer topic.
+// A job is a record of a queue. A delayed job with an id waits as a *timer*: a record in the timer topic that is published to the job's
+// topic when it is due. The timer's id is derived from the job's key and id. A broker uses this file to look up, add or cancel such timers
+// at the leaders of the timer topic.
 import { concatBytes, toByteString } from '../../base/bytes.ts'
 import { groupBy } from '../../base/collections.ts'
 import { fromWireError, type RequestOf, type ResponseOf } from '../../formats/protocol/api.ts'

@@ -1,5 +1,6 @@
 // Serves `update-job-timers` for one partition of the timer topic: looks up, adds and cancels the timers of delayed jobs that have an id
-// (ADR 107). It responds only with committed state, and only once a write or a check has confirmed that this broker still leads.
+// (ADR 107). Such a timer holds the job's record until it is due, and is then published to the job's topic, its target. The handler
+// responds only with committed state, and only once a write or a check has confirmed that this broker still leads.
 //
 // Each job carries the random *send id* of the call that sent it, which tells a retry from another job with the same id. A cancellation
 // applies only to the job with its send id. An addition replaces an existing timer only if that job was cancelled or has ended
@@ -47,16 +48,17 @@ export async function applyJobTimerUpdates(
   }
   // `delayStartMs` is the time as the controllers have confirmed it, or null if they never have.
   const timestampMs = context.timerClock.delayStartMs() ?? Math.max(0, Math.ceil(clock.wallMs()))
+  // `shortageFor` says which limit, if any, forbids another timer.
   const shortageFor = writer.admission(log.index)
   const changes: { readonly timer: Timer; readonly timestampMs: number }[] = []
-  let end = 0
+  let payloadEnd = 0
   const results = operations.map(({ add, cancel }, i) => {
     const found = read.get(entries[i]?.offset ?? -1)
     // A timer without `job` is not a delayed job, but an ordinary timer or a schedule with the same id.
     const existing = found?.job === undefined ? null : found
     let timer = existing && cancel ? cancelled(existing, cancel, timestampMs) : existing
     if (add !== null) {
-      end += add.batchBytes
+      payloadEnd += add.batchBytes
       try {
         if (log.index.kindsOf(topicId, ids[i]!, null).includes('schedule'))
           throw new VltavaError(
@@ -69,7 +71,7 @@ export async function applyJobTimerUpdates(
         const added = toTimer(
           context,
           { ...add, topicId, timerId: ids[i]! },
-          payload.subarray(end - add.batchBytes, end),
+          payload.subarray(payloadEnd - add.batchBytes, payloadEnd),
         )
         if (existing === null || replaces(added, existing)) timer = added
       } catch (thrown) {
@@ -88,7 +90,7 @@ export async function applyJobTimerUpdates(
   return { results, hasTimers: log.index.tables.has(topicId) }
 }
 
-/** @param batch an item that the leader of the job's partition has validated */
+/** @param batch the job's record, which the leader of the job's partition has validated */
 function toTimer(
   { environment: { cpu }, timerClock, image }: TimerContext,
   {

@@ -1,6 +1,6 @@
-// Due timers are published in transactions. This pool has the transactional ids, called publishers, of one partition of the timer topic.
-// There are several, because an id cannot begin a transaction until every partition of its last one has the marker, and one unavailable
-// target topic must not stop the others.
+// A timer is a record that waits in the timer topic until it is due, and is then published to its target topic in a transaction. This pool
+// has the transactional ids, called publishers, of one partition of the timer topic. There are several, because an id cannot begin a
+// transaction until every partition of its last one has the marker, and one unavailable target topic must not stop the others.
 //
 // No id needs to be fenced for safety: a transaction writes to its targets only after its tombstones in the timer topic are replicated. A
 // deposed leader never gets that far.
@@ -51,7 +51,7 @@ export class PublisherPool {
     this.#tasks = context.tasks.child()
   }
 
-  /** Whether `take` returns a publisher. If not, another id is initialized, as far as the limit allows. */
+  /** Starts to initialize another id if none is idle, as far as the limit allows. Returns whether `take` would return a publisher. */
   prepare(): boolean {
     if (this.#idle.length > 0) return true
     const nowMs = this.#context.environment.clock.monotonicMs()

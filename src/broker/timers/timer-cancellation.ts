@@ -1,4 +1,7 @@
-// Ends pending timers of one partition of the timer topic on request: a single timer by its id, or all timers of a key that is erased.
+// Ends pending timers of one partition of the timer topic on request: a single timer by its id, or all timers of a key whose records are
+// being erased. A *timer* is a record that waits there until it is due, and is then published to its target topic. It may be a *schedule*,
+// which repeats, or a delayed *job* of a queue. A job has the random *send id* of the call that sent it, by which a retry of that call is
+// recognized.
 
 import { toByteString } from '../../base/bytes.ts'
 import { groupBy } from '../../base/collections.ts'
@@ -34,7 +37,7 @@ export async function cancelTimerInLog(
   for (;;) {
     const entry = log.index.find(topicId, encodedId)
     const isPending = entry !== null && (entry.flags & CANCELLED) === 0
-    if (!isPending || entry.dueMs !== (dueMs ?? entry.dueMs)) {
+    if (!isPending || (dueMs !== null && entry.dueMs !== dueMs)) {
       // A deposed leader lacks the newest timers, and a failover could still lose what the index has seen.
       await context.leadership.confirm(log.role)
       await log.whenCommitted(log.index.endOffset)
@@ -119,13 +122,13 @@ class TopicErasure {
     let unread = (await this.#search()).sort((a, b) => a.offset - b.offset)
     while (unread.length > 0) {
       const { timers, unreadable, count } = await this.#log.readTimers(unread)
-      for (const { entry } of unreadable) this.#keep(entry)
-      for (const entry of unread.slice(0, count)) this.#keepIfReplaced(entry)
+      for (const { entry } of unreadable) this.#repeatItemsOf(entry)
+      for (const entry of unread.slice(0, count)) this.#repeatIfReplaced(entry)
       await this.#end(timers)
       unread = unread.slice(count)
     }
     // Timers that are being published make their items remain. The index may no longer have them, because a cancellation can come too late.
-    for (const entry of this.#log.publishing(this.#topicId)) this.#keep(entry)
+    for (const entry of this.#log.publishing(this.#topicId)) this.#repeatItemsOf(entry)
     return this.#remaining
   }
 
@@ -140,7 +143,7 @@ class TopicErasure {
     const visit = (entry: IndexedTimer): void => {
       if (!this.#itemsOf(entry).some((item) => this.#covers(item, entry))) return
       if (found.length < READ_TIMERS_MAX) found.push(entry)
-      else this.#keep(entry)
+      else this.#repeatItemsOf(entry)
     }
     while (this.#log.index.tables.get(this.#topicId)?.search(search, SEARCH_STEP_ENTRIES, visit)) {
       await new Promise<void>((resolve) => clock.afterPendingIo(resolve))
@@ -163,7 +166,7 @@ class TopicErasure {
   }
 
   /** If the timer was written again since the search, the record that was read is outdated, so its items remain. */
-  #keepIfReplaced(entry: IndexedTimer): void {
+  #repeatIfReplaced(entry: IndexedTimer): void {
     const current = this.#current(entry)
     if (current === null || current.offset === entry.offset) return
     for (const item of this.#itemsOf(current)) if (this.#covers(item, current)) this.#remaining.add(item)
@@ -186,7 +189,7 @@ class TopicErasure {
       if (!this.#itemsOf(entry).some((item) => toByteString(item.key) === key && this.#covers(item, entry)))
         continue
       // An open transaction may replace the timer by one for another key, and a tombstone would override that one too.
-      if (this.#log.index.mayGetAnotherKey(entry) || this.#mayStillArrive(stored)) this.#keep(entry)
+      if (this.#log.index.mayGetAnotherKey(entry) || this.#mayStillArrive(stored)) this.#repeatItemsOf(entry)
       // As after a cancellation, the job's send id stays, so that a retry of the send stores nothing.
       else if (timer.job?.state === 'pending')
         jobs.push({ timer: cancelled(timer, sendIdOf(timer), timestampMs), timestampMs })
@@ -220,7 +223,7 @@ class TopicErasure {
   }
 
   /** Reports the items of this timer's key as remaining. */
-  #keep(entry: Pick<IndexedTimer, 'keyHash'>): void {
+  #repeatItemsOf(entry: Pick<IndexedTimer, 'keyHash'>): void {
     for (const item of this.#itemsOf(entry)) this.#remaining.add(item)
   }
 }

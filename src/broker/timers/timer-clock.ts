@@ -1,5 +1,5 @@
-// The time by which timers become due. It is the earlier of this broker's clock and that of most controllers, and there is none while the
-// clock is in doubt: a timer may be late, but never early (Q-26).
+// The time by which timers, which are records with a delayed delivery, become due. It is the earlier of this broker's clock and that of
+// most controllers, and there is none while the clock is in doubt: a timer may be late, but never early (Q-26).
 //
 // A reading is one query of the controllers' clocks. It gives a lower and an upper bound of their time, as offsets from this broker's
 // monotonic clock. The controllers are asked only when a timer needs the time.

@@ -1,4 +1,5 @@
-// What all parts of the timer coordinator share. A timer's *target* is the topic to which it is published when it is due.
+// What all parts of the timer coordinator share. A *timer* is a record that waits in the timer topic until it is due, and is then published
+// to its *target* topic. A *shard* has the timers of one partition of the timer topic at its leader.
 import type { TopicImage } from '../../core/metadata/cluster-image.ts'
 import { minIsrOf } from '../../core/metadata/eligible-replicas.ts'
 import { topicConfigOf } from '../../core/metadata/settings/topic-configs.ts'

@@ -1,6 +1,7 @@
-// Delayed delivery (docs/adr/0061-timers-live-in-a-compacted-topic.md). The leader of each partition of the timer topic keeps an index of
-// its timers in a shard, and publishes them when they are due. This class routes produced batches and requests to the shards. Without that
-// topic, nothing here runs.
+// Delayed delivery (docs/adr/0061-timers-live-in-a-compacted-topic.md). A *timer* is a record that waits in the internal timer topic until
+// it is due, and is then published to its target topic. The leader of each partition of the timer topic keeps an index of its timers in a
+// shard, and publishes them when they are due. This class routes produced batches and requests to the shards. Without that topic, nothing
+// here runs.
 
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
 import type { eraseTimers } from '../../formats/protocol/peer/erasure.ts'
@@ -35,7 +36,7 @@ import { TimerClock } from './timer-clock.ts'
 import type { TimerContext, TimerCounts } from './timer-context.ts'
 import { type TargetCount, TimerShard } from './timer-shard.ts'
 
-/** How long a listing waits for a loading shard. */
+/** How long a request waits for a loading shard, or for newer metadata. */
 const HOLD_MAX_MS = 2_000
 
 export class TimerCoordinator implements BatchConverter {

@@ -1,6 +1,6 @@
-// Publishes the due timers of one partition of the timer topic to their target topics. It works in rounds: each round selects due timers,
-// reads them from the log, and writes them in one transaction, with a transactional id (a publisher) from a pool. Jobs with an id need no
-// transaction, and go through `publishJobs`.
+// Publishes the due timers (delayed records) of one partition of the timer topic to their target topics. It works in rounds: each round
+// selects due timers, reads them from the log, and writes them in one transaction, with a transactional id (a publisher) from a pool. Jobs
+// with an id need no transaction, and go through `publishJobs`.
 //
 // A target is in one round at a time, so its timers keep their order. Timers that their target does not take are blocked: they are set
 // aside, and tried again later. After a failed write the target is suspect, and gets rounds of its own, so that it cannot hold up the
@@ -172,13 +172,17 @@ export class TimerDispatcher {
     const isSuspect = (topicId: TopicId): boolean => this.#troubled.get(topicId)?.backoff.isSuspect ?? false
     const shared = due.filter((topicId) => !isSuspect(topicId)).slice(0, TARGETS_PER_ROUND_MAX)
     this.#notBeforeMs = this.#context.environment.clock.monotonicMs() + ROUND_INTERVAL_MS
-    if (shared.length > 0) this.#startRound(shared, nowMs, false)
+    if (shared.length > 0) this.#startRound(shared, nowMs, { isSuspect: false })
     for (const topicId of due.filter(isSuspect))
       if (this.#inFlight.suspectRounds < SUSPECT_ROUNDS_IN_FLIGHT_MAX)
-        this.#startRound([topicId], nowMs, true)
+        this.#startRound([topicId], nowMs, { isSuspect: true })
   }
 
-  #startRound(topicIds: readonly TopicId[], nowMs: number, isSuspect: boolean): void {
+  #startRound(
+    topicIds: readonly TopicId[],
+    nowMs: number,
+    { isSuspect }: { readonly isSuspect: boolean },
+  ): void {
     const publisher = this.#inFlight.rounds < ROUNDS_IN_FLIGHT_MAX ? this.#pool.take() : null
     if (publisher === null) return
     const inFlight = this.#inFlight
@@ -253,8 +257,8 @@ export class TimerDispatcher {
     }
     const jobWrites = plan(byKind.get('job'))
     const writes = plan(byKind.get('record'))
-    const alone = topicIds.length === 1 ? this.#troubled.get(topicIds[0]!) : undefined
-    const timeoutMs = (alone?.backoff ?? new TargetBackoff()).writeTimeoutMs
+    const soleTarget = topicIds.length === 1 ? this.#troubled.get(topicIds[0]!) : undefined
+    const timeoutMs = (soleTarget?.backoff ?? new TargetBackoff()).writeTimeoutMs
     if (jobWrites.length > 0) await this.#publishJobs(jobWrites, timeoutMs, nowMs)
     const results =
       writes.length === 0
@@ -270,10 +274,9 @@ export class TimerDispatcher {
           })
     for (const result of results ?? [])
       this.#onWritten(result, topicIds.length === 1 ? publisher.number : null)
-    for (const topicId of topicIds)
-      this.#troubled
-        .get(topicId)
-        ?.backoff.onRound((this.#log.index.tables.get(topicId)?.firstReadyMs ?? NEVER) > nowMs)
+    const isCaughtUp = (topicId: TopicId): boolean =>
+      (this.#log.index.tables.get(topicId)?.firstReadyMs ?? NEVER) > nowMs
+    for (const topicId of topicIds) this.#troubled.get(topicId)?.backoff.onRound(isCaughtUp(topicId))
     return results
   }
 
@@ -349,6 +352,7 @@ export class TimerDispatcher {
       return selection.earliest().map((entry, rank) => ({ entry, rank }))
     })
     const entries = ranked.sort((a, b) => a.rank - b.rank).map(({ entry }) => entry)
+    // The round ends before the schedule that would exceed SCHEDULES_PER_ROUND_MAX.
     const { schedules } = this.#log.index
     let schedulesCount = 0
     const end = entries.findIndex(

@@ -1,6 +1,7 @@
-// One partition of the timer topic during one leadership: its log, together with the in-memory index of its pending timers. An index entry
-// has little more than the hash of a timer's id, its offset and its due time, so the rest is read from the log. Every append goes through
-// here, so the index always reflects the end of the log, and a check of the index followed by an append is atomic.
+// One partition of the timer topic during one leadership: its log, together with the in-memory index of its pending timers, which are the
+// records that wait there to be published to another topic. An index entry has little more than the hash of a timer's id, its offset and
+// its due time, so the rest is read from the log. Every append goes through here, so the index always reflects the end of the log, and a
+// check of the index followed by an append is atomic.
 
 import type { DueTimer } from '../../core/timers/publication.ts'
 import { readTimer, TOPIC_ID_BYTES } from '../../core/timers/stored-timer.ts'
@@ -149,7 +150,10 @@ export class TimerLog {
     return committed
   }
 
-  /** Reads the records of the entries, as far as the limits allow. It leaves out those that were replaced and compacted away. */
+  /**
+   * Reads the records of the entries, as far as the limits allow. It leaves out those that were replaced and compacted away. Each read
+   * begins at an unread entry, and also picks up the other wanted records that it passes.
+   */
   async readTimers(entries: readonly IndexedTimer[]): Promise<ReadTimers> {
     const { cpu, clock } = this.#environment
     const unread = new Map(entries.map((each) => [each.offset, each]))

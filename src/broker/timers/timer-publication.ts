@@ -1,5 +1,6 @@
-// Writes due timers to their target topics, and ends them in the timer topic. Ordinary timers are published in a transaction. Jobs with an
-// id need none, because the id makes their append idempotent.
+// Writes due timers (delayed records) to their target topics, and ends them in the timer topic. A timer that repeats is a *schedule*, and
+// is replaced by its *successor*, the timer of its next run. Ordinary timers are published in a transaction. Jobs with an id need none,
+// because the id makes their append idempotent.
 
 import { AdaptiveTimeout } from '../../base/async/deadlines.ts'
 import { concatBytes } from '../../base/bytes.ts'
@@ -37,11 +38,15 @@ interface BuiltWrite extends PartitionWrite {
 }
 
 /**
- * Publishes due timers in one transaction. Their tombstones in the timer topic are replicated before any target topic is written, which
- * proves that this broker still leads. The transaction's marker then decides for the index: a commit ends the timers, and an abort makes
- * them pending again. The next timer of a schedule is in the same transaction, so it exists exactly if the run was published.
- * Adds the partitions to the transaction, commits the timers' tombstones to the timer topic, and then writes the records to their targets.
- * The caller ends the transaction. Throws if the coordinator or the timer topic fails; a target's failure is a result.
+ * Publishes due timers in one transaction, which the caller ends:
+ *
+ * 1. Add the partitions to the transaction.
+ * 2. Replicate the timers' tombstones in the timer topic, which proves that this broker still leads. The successor of a schedule is in the
+ *    same transaction, so it exists exactly if the run was published.
+ * 3. Write the records to their targets.
+ *
+ * A commit then ends the timers, and an abort makes them pending again. Throws if the coordinator or the timer topic fails; a target's
+ * failure is a result.
  */
 export async function writeTransaction(
   context: TimerContext,
@@ -133,6 +138,7 @@ export async function publishJobs(
     }))
   const timeout = new AdaptiveTimeout(clock)
   const committed = log.commitCopies(packTimers(marks, cpu).map((builder) => builder.build()))
+  // The marks are appended by now, so look up the timers' new entries in the index.
   const marked = current.map((write) => ({
     ...write,
     timers: write.timers.map((due) => ({

@@ -1,8 +1,9 @@
 // The timers of one partition of the timer topic, during one leadership. The shard builds the index from the log, and connects its parts:
 // the writer appends what clients produce, the dispatcher publishes due timers, and the upkeep does background writes.
 //
-// A timer's *target* is the topic to which it will be published. The index is in memory, and has one table of timers for each target. A
-// timer is *blocked* if it is due but could not be published, for example because its target did not take it.
+// A *timer* is a record that waits here until it is due, and is then published to its *target* topic. A *schedule* is a timer that repeats.
+// The index is in memory, and has one table of timers for each target. A timer is *blocked* if it is due but could not be published, for
+// example because its target did not take it.
 
 import { isOfDeletedUser } from '../../core/timers/schedules.ts'
 import { decodeSchedule, idOf, storedDoneUntilMs } from '../../core/timers/stored-timer.ts'
@@ -123,7 +124,7 @@ export class TimerShard implements Shard {
     const { topics } = this.#context.newestImage()
     const topicIds = [...log.index.tables.keys()].filter((topicId) => {
       const name = topics.get(topicId)?.name
-      return name !== undefined && name === (request.topic ?? name) && mayRead(name)
+      return name !== undefined && (request.topic === null || name === request.topic) && mayRead(name)
     })
     const entries = this.#select(log.index, topicIds, request)
     const { timers, unreadable, count } = await log

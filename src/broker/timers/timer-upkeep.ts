@@ -1,6 +1,7 @@
 // The background writes to one partition of the timer topic, one small step at a time. They drop the timers of deleted target topics and
 // the schedules of deleted users, split scattered batches (large ones whose timers are due at very different times), and write a daily
-// record that keeps the clock trusted.
+// record that keeps the clock trusted. A *timer* is a record that waits to be published to its *target* topic, and a *schedule* is a timer
+// that repeats.
 
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../base/log.ts'
@@ -143,8 +144,9 @@ export class TimerUpkeep {
 
 /**
  * Passes over the schedules of one partition of the timer topic, after its load and whenever the users have changed. It removes the
- * schedules of deleted users, and stamps those that have no stamp although their principal is a user (core/timers/schedules.ts). The
- * dispatcher does not wait for this: it checks each run itself.
+ * schedules of deleted users, and stamps those that have no stamp although their principal is a user (core/timers/schedules.ts). A *stamp*
+ * is a cluster id and a metadata offset at which the user existed, which tells it from a later user of the same name. The dispatcher, which
+ * publishes the timers, does not wait for this: it checks each run itself.
  */
 class ScheduleSweep {
   readonly #context: TimerContext

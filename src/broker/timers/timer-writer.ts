@@ -1,11 +1,12 @@
-// Appends what clients produce to one partition of the timer topic, in the order of arrival. Each batch is first converted to the stored
-// form: its records are checked and authorized, a delay becomes a due time, and the key becomes the target's topic id and the timer id.
+// Appends what clients produce to one partition of the timer topic, in the order of arrival. Each record is a *timer*, which waits there
+// until it is due and is then published to its *target* topic, or it cancels one. Each batch is first converted to the stored form: its
+// records are checked and authorized, a delay becomes a due time, and the key becomes the target's topic id and the timer id.
 //
 // A batch may wait briefly: for the index of timers to load, for the controllers to confirm the time from which delays count, or for the
 // metadata of a target topic that was created a moment ago.
 //
-// A record that creates or replaces a schedule is an upsert. A batch with upserts is converted twice: once to find and check them, and
-// again once the times of their first runs are computed.
+// A record that creates or replaces a schedule, which is a timer that repeats, is an upsert. A batch with upserts is converted twice: once
+// to find and check them, and again once the times of their first runs are computed.
 
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { settledWithin } from '../../base/async/waiting.ts'
@@ -82,14 +83,15 @@ export class TimerWriter {
 
   append(produced: ConverterAppend): LeaderAppendResult | Promise<LeaderAppendResult> {
     const { environment, timerClock, image, newestImage } = this.#context
-    // Stamp the batch on arrival, because its user may be deleted while it waits.
+    // The stamp has a metadata offset at which the sender's user existed, so that its schedules end when that user is deleted. Take it on
+    // arrival, because the user may be deleted while the batch waits.
     const userStamp =
       userStampOf(produced.principal, image()) ?? userStampOf(produced.principal, newestImage())
     const append = { ...produced, userStamp }
     // `refresh` returns a promise while it is asking the controllers for the time. The batch need not wait if an earlier reading exists.
     const knowsTime = timerClock.refresh() === null || timerClock.hasReading
     const isReady = knowsTime && this.#queue === null && this.#log !== null
-    const appended = isReady ? this.#tryAppend(append, true) : null
+    const appended = isReady ? this.#tryAppend(append, 'wait') : null
     if (appended !== null && 'written' in appended) return appended
     const arrivedAtMs = environment.clock.monotonicMs()
     const result = (this.#queue ?? Promise.resolve()).then(() => this.#appendLater(append, arrivedAtMs))
@@ -112,12 +114,12 @@ export class TimerWriter {
     if (refreshed !== null && !timerClock.hasReading && clockWaitMs > 0)
       await settledWithin(environment.clock, [refreshed], clockWaitMs)
     const deadlineMs = arrivedAtMs + TARGET_WAIT_MAX_MS
-    let outcome = this.#tryAppend(append, environment.clock.monotonicMs() < deadlineMs)
+    let outcome = this.#tryAppend(append, environment.clock.monotonicMs() < deadlineMs ? 'wait' : 'refuse')
     if ('written' in outcome) return outcome
     const [missing] = outcome.missingTargets
     if (missing !== undefined) {
       await this.#waitUntil(() => registry.appliedImage.topicIds.has(missing), deadlineMs)
-      outcome = this.#tryAppend(append, false)
+      outcome = this.#tryAppend(append, 'refuse')
     }
     return 'written' in outcome ? outcome : await this.#appendSchedules(append, outcome.upserts, arrivedAtMs)
   }
@@ -148,7 +150,7 @@ export class TimerWriter {
         log.index,
         upserts,
       )
-      return this.#tryAppend(append, false, firstRuns) as LeaderAppendResult
+      return this.#tryAppend(append, 'refuse', firstRuns) as LeaderAppendResult
     })
   }
 
@@ -160,9 +162,14 @@ export class TimerWriter {
 
   /**
    * Validates, converts and appends the batch. It appends nothing, and returns `Needs` instead, in two cases: the batch has upserts and
-   * `firstRuns` is not given, or a target topic is unknown and `mayWait` is set. Without `mayWait`, an unknown target is an error.
+   * `firstRuns` is not given, or a target topic is unknown and the caller will `wait` for it. Only the result of an append has the field
+   * `written`.
    */
-  #tryAppend(append: TimerAppend, mayWait: boolean, firstRuns?: FirstRuns): LeaderAppendResult | Needs {
+  #tryAppend(
+    append: TimerAppend,
+    onUnknownTarget: 'wait' | 'refuse',
+    firstRuns?: FirstRuns,
+  ): LeaderAppendResult | Needs {
     const { batches, acks, isPipelined, transactionVersion } = append
     append.requireWritable()
     const log = this.#requireLog()
@@ -184,7 +191,7 @@ export class TimerWriter {
       const stored = this.#convert(log, append, decompressed, { needs, firstRuns })
       return needs.upserts.length > 0 ? needs : log.append(stored, acks, isPipelined, transactionVersion)
     } catch (error) {
-      if (mayWait && needs.missingTargets.length > 0) return needs
+      if (onUnknownTarget === 'wait' && needs.missingTargets.length > 0) return needs
       // Most of Kafka's clients show only the error code.
       if (refusedRecordsOf(error) !== null)
         this.#warnings.warn('timer-refused', { reason: (error as Error).message })

@@ -1,4 +1,5 @@
-// Makes the timer coordinator a feature of the broker: the handlers of its requests, and its problems.
+// Makes the timer coordinator a feature of the broker: the handlers of its requests, and its problems. A *timer* is a record that waits in
+// the timer topic until it is due, and is then published to its *target* topic. A *schedule* is a timer that repeats.
 
 import { eraseTimers } from '../../formats/protocol/peer/erasure.ts'
 import { updateJobTimers } from '../../formats/protocol/peer/keys.ts'
