@@ -1,5 +1,8 @@
 // Carries out the commits and aborts that the transaction coordinator has stored. It sends a *marker*, the control batch that ends a
 // transaction in one partition, to the current leader of each of the transaction's partitions, and retries until the marker is committed.
+//
+// `MarkerGate` holds markers back during a *cut*, in which a backup or a standby (a node that copies the whole cluster) gets one end offset
+// for each partition.
 
 import { ADAPTIVE_TIMEOUT_MAX_MS, AdaptiveTimeout } from '../../base/async/deadlines.ts'
 import { type Deferred, deferred } from '../../base/async/promises.ts'
@@ -149,9 +152,9 @@ interface Hold {
 }
 
 /**
- * A cut, for a backup or a standby, must not split a transaction. So during the cut every coordinator starts a hold: the markers of new
- * decisions (commits and aborts) wait, and those of earlier decisions are finished. While every coordinator holds, each transaction has all
- * of its markers or none. A hold ends by itself after a time limit, its lease.
+ * A cut must not split a transaction. So during the cut every coordinator starts a hold: the markers of new decisions (commits and aborts)
+ * wait, and those of earlier decisions are finished. While every coordinator holds, each transaction has all of its markers or none. A hold
+ * ends by itself after a time limit, its lease.
  */
 export class MarkerGate {
   readonly #clock: Clock

@@ -96,7 +96,10 @@ export class MarkerWriter {
 
   #requireInOrder({ brokerEpoch, sequence }: Request, senderId: NodeId): void {
     const latest = this.#latestRequestBySender.get(senderId)
-    if (latest !== undefined && (brokerEpoch - latest.brokerEpoch || sequence - latest.sequence) <= 0)
+    const isOvertaken =
+      latest !== undefined &&
+      (brokerEpoch === latest.brokerEpoch ? sequence <= latest.sequence : brokerEpoch < latest.brokerEpoch)
+    if (isOvertaken)
       throw new VltavaError('OPERATION_NOT_ATTEMPTED', 'A later request has overtaken these markers.')
     this.#latestRequestBySender.set(senderId, { brokerEpoch, sequence })
   }

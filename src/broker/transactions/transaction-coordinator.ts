@@ -48,7 +48,7 @@ import {
  * How long a request waits for a loading shard, or for the markers of the previous transaction. An error would cost the client
  * a backoff, and kafkajs does not retry some requests at all.
  */
-const HOLD_MAX_MS = 2_000
+const REQUEST_WAIT_MAX_MS = 2_000
 
 export class TransactionCoordinator {
   readonly counts: TransactionCounts = { commits: 0, aborts: 0, timeouts: 0 }
@@ -156,8 +156,9 @@ export class TransactionCoordinator {
   }
 
   /**
-   * Delays the markers of new commits and aborts during a cut, and resolves once the earlier ones have all their markers. No transaction is
-   * then ended in only some of its partitions. The hold lasts until `releaseMarkers`, or at most for `leaseMs`.
+   * A *cut* takes one end offset of each partition, as for a backup. This delays the markers of new commits and aborts during a cut, and
+   * resolves once the earlier ones have all their markers. No transaction is then ended in only some of its partitions. The hold lasts
+   * until `releaseMarkers`, or at most for `leaseMs`.
    * @param partitions those of __transaction_state that the caller expects this broker to lead. Their shards must be loaded, because an
    * earlier coordinator may have sent only some markers of a decision.
    * @param omitted the partitions that the backup leaves out, and whose markers it does not wait for
@@ -185,7 +186,7 @@ export class TransactionCoordinator {
 
   /** Waits briefly until consumers can see the outcome of the id's last transaction. Never rejects. */
   async waitForMarkers(transactionalId: string): Promise<void> {
-    await this.#shards.find(transactionalId)?.waitForMarkers(transactionalId, this.#holdDeadlineMs())
+    await this.#shards.find(transactionalId)?.waitForMarkers(transactionalId, this.#waitDeadlineMs())
   }
 
   /**
@@ -207,14 +208,14 @@ export class TransactionCoordinator {
   }
 
   async describe(transactionalId: string): Promise<TransactionView> {
-    await this.#shards.waitWhileLoading(transactionalId, HOLD_MAX_MS)
+    await this.#shards.waitWhileLoading(transactionalId, REQUEST_WAIT_MAX_MS)
     const found = await this.#shards.forKey(transactionalId).describe(transactionalId)
     if (found === undefined) throw notFoundError(transactionalId)
     return found
   }
 
   async list(partition: PartitionIndex): Promise<readonly TransactionView[]> {
-    await this.#shards.waitWhileLoading(partition, HOLD_MAX_MS)
+    await this.#shards.waitWhileLoading(partition, REQUEST_WAIT_MAX_MS)
     return await this.#shards.forPartition(partition).list()
   }
 
@@ -229,8 +230,8 @@ export class TransactionCoordinator {
   }
 
   async #apply(operation: TransactionOperation, minCoordinatorEpoch = 0): Promise<TransactionMetadata> {
-    const holdUntilMs = this.#holdDeadlineMs()
-    await this.#shards.waitWhileLoading(operation.transactionalId, HOLD_MAX_MS)
+    const holdUntilMs = this.#waitDeadlineMs()
+    await this.#shards.waitWhileLoading(operation.transactionalId, REQUEST_WAIT_MAX_MS)
     const shard = this.#shards.forKey(operation.transactionalId)
     if (shard.coordinatorEpoch < minCoordinatorEpoch) throw new VltavaError('NOT_COORDINATOR')
     return await shard.apply(operation, holdUntilMs)
@@ -258,8 +259,8 @@ export class TransactionCoordinator {
     return { topic: topic.name, topicId: topic.topicId, partition }
   }
 
-  #holdDeadlineMs(): number {
-    return this.#context.environment.clock.monotonicMs() + HOLD_MAX_MS
+  #waitDeadlineMs(): number {
+    return this.#context.environment.clock.monotonicMs() + REQUEST_WAIT_MAX_MS
   }
 
   /** Deletes idle ids, unless the wall clock is untrusted and may have jumped forward. */

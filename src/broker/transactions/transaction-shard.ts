@@ -52,7 +52,9 @@ export interface TransactionCounts {
 export interface TransactionContext extends FeatureContext {
   readonly producerIds: ProducerIdAllocator
   readonly markers: MarkerSender
-  /** Holds back the markers of new decisions during a cut, so that the cut splits no transaction. */
+  /**
+   * Holds back the markers of new decisions while the end offsets of a backup or a standby are taken, so that those split no transaction.
+   */
   readonly gate: MarkerGate
   readonly memory: TransactionMemory
   readonly counts: TransactionCounts
