@@ -1,5 +1,7 @@
 // Finds out how far replicas have compacted. A tombstone or a transaction marker may be removed only once all replicas have compacted past
 // it (ADR 58). Only partitions with expired tombstones or markers are polled. Nothing is stored: each poll replaces the last one.
+//
+// `mayHaveReplacedRecords` looks at this broker's own compaction instead, to tell whether an old value may still be on its disk.
 import { AssertionError } from '../../base/assert.ts'
 import { hostsOf, isBrokerUnfenced, partitionOf } from '../../core/metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
@@ -158,8 +160,8 @@ export function confirmedEpoch(hosted: Partition | null): LeaderEpoch | null {
 }
 
 /**
- * An erasure replaces timers and queue states by new records, but their old values stay on the disk until compaction. This function tells
- * whether a replica of the timer topic or the offsets topic may still store such a value.
+ * The erasure of a key replaces its timers (delayed records) and queue states by new records, but their old values stay on the disk until
+ * compaction. This function tells whether a replica of the timer topic or the offsets topic may still store such a value.
  *
  * It relies on the timestamps: no record of these topics has one that is later than its append, by its leader's clock. A timer's timestamp
  * can be much earlier.

@@ -1,6 +1,7 @@
-// A replica is cut off when its leader's lease has expired, so that another broker may lead by now. It refuses new requests at once. This
-// periodic check also makes it step aside, which ends the requests and queue locks that are already there. The check tells idle clients to
-// look for the new leaders, and reports the state.
+// A broker's *lease* is the time for which it may serve a partition without news from the active controller, or from the replicas that
+// could be elected. A replica is *cut off* when that lease has expired, so that the partition may have a leader that this broker does not
+// know. It refuses new requests at once. This periodic check also makes it step aside, which ends the requests and queue locks that are
+// already there. The check tells idle clients to look for the new leaders, and reports the state.
 import type { TopicId } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { LeaseKeeper } from '../cluster/lease-keeper.ts'

@@ -1,6 +1,7 @@
-// When a key is erased, the copies of its records in other topics must go too: dead letters, their replays and job results, all called letters here
-// (ADR 117). Each replica finds out whether it has letters, asks the leaders of their source partitions which ones are erased, and rewrites
-// its segments without those. A log with objects in the store is not rewritten.
+// When a key is erased, which appends an *erasure marker* to its partition and removes the key's earlier records, the copies of its records
+// in other topics must go too: dead letters, their replays and job results, all called letters here (ADR 117). Each replica finds out
+// whether it has letters, asks the leaders of their source partitions which ones are erased, and rewrites its segments without those. A log
+// with objects in the store is not rewritten.
 //
 // Unlike the LogEraser, it does not wait to collect several erasures, because the erasure marker in the source may expire long before the
 // letter. The LogCleaner calls it between compactions.
@@ -53,6 +54,7 @@ interface Search {
   readonly run: RewriteOptions
 }
 
+/** Why a source's markers must stay: erased letters are in a log that is not rewritten (`tiered`), or work is left (`scheduled`). */
 type MarkerNeed = ResponseOf<typeof removeErasedCopies>['reason']
 
 interface LetterStep {
@@ -230,7 +232,7 @@ export class LetterEraser {
 
   /**
    * One step for one replica: unless it is pausing, finds out which letters are erased. Then removes them, if the budget of rewrites allows
-   * that, or if the search cannot go on without a removal (`isFull`).
+   * that, if a deletion waits for it (`isUrgent`), or if the search cannot go on without a removal (`isFull`).
    */
   async #erase(partition: Partition, sources: LetterSources, run: RoundOptions): Promise<void> {
     const { environment, settings } = this.#context
@@ -258,7 +260,8 @@ export class LetterEraser {
     // budget if that time is then at most `eraseMaxLagMs` away.
     const refilledAtMs = Math.max(state.refilledAtMs, nowMs) + intervalMs
     const hasBudget = refilledAtMs - nowMs <= settings.cleaner.eraseMaxLagMs
-    if (!(hasBudget || state.isUrgent || state.letters?.isFull === true) || !run.mayRewrite()) return
+    const wantsRewrite = hasBudget || state.isUrgent || state.letters?.isFull === true
+    if (!wantsRewrite || !run.mayRewrite()) return
     state.isUrgent = false
     if ((await this.#remove(partition, state, run)) && hasBudget) state.refilledAtMs = refilledAtMs
   }

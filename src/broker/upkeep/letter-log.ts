@@ -2,7 +2,8 @@
 // partition, its source. When that record's key is erased, the letter must go too (ADR 117).
 //
 // This file scans the log, asks the sources about each letter, and remembers the erased ones until the LetterEraser has removed them. It
-// scans again when a source has a new erasure marker. All of this is in memory, and a restart checks the letters again.
+// scans again when a source has a new erasure marker, the record that erases the earlier ones of its key. All of this is in memory, and a
+// restart checks the letters again.
 import { forEachConcurrently } from '../../base/async/concurrency.ts'
 import { equalBytes, toByteString } from '../../base/bytes.ts'
 import { type ClusterImage, partitionOf, type TopicImage } from '../../core/metadata/cluster-image.ts'
@@ -132,7 +133,9 @@ export class LetterLog {
     return this.#erased.size >= ERASED_LETTERS_MAX
   }
 
-  /** Checks the new letters below the offset, or all if a source has a new marker. Does nothing during another check. Throws as a read does. */
+  /**
+   * Checks the new letters below the offset, or all if a source has a new marker. Does nothing during another check. Throws as a read does.
+   */
   async check(sources: LetterSources, endOffset: Offset, run: RewriteOptions): Promise<void> {
     if (this.#isChecking) return
     this.#isChecking = true
@@ -146,8 +149,11 @@ export class LetterLog {
   /** Call after `check`. Whether every letter from the topic has been compared with the markers that `sources` reports. */
   async isCheckedFor(topic: string, sources: LetterSources): Promise<boolean> {
     if (this.#isChecking || this.#isCutShort) return false
-    for (const source of [...this.#sources.values()].filter((each) => each.topic === topic))
-      if (![null, source.latestMarker].includes(await sources.latestMarker(source))) return false
+    for (const source of [...this.#sources.values()].filter((each) => each.topic === topic)) {
+      const checkedMarker = source.latestMarker
+      const latestMarker = await sources.latestMarker(source)
+      if (latestMarker !== null && latestMarker !== checkedMarker) return false
+    }
     return true
   }
 
@@ -237,7 +243,8 @@ export class LetterLog {
     await forEachConcurrently([...this.#sources.values()], REQUESTS_IN_FLIGHT_MAX, async (source) => {
       // After a change of the partition count, the letters must be checked again. A count of 0 is no such change: it means that the topic
       // is gone, or has no key index.
-      hasNew ||= ![0, source.partitionsCount].includes(sources.partitionsCountOf(source.topic))
+      const count = sources.partitionsCountOf(source.topic)
+      hasNew ||= count !== 0 && count !== source.partitionsCount
       const latest = hasNew ? null : await sources.latestMarker(source)
       if (latest !== null && latest !== source.latestMarker) hasNew = true
     })

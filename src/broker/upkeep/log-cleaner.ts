@@ -2,8 +2,8 @@
 // its own last stable offset. The work is done in small steps that yield to the rest of the broker. Erasures run in the same
 // loop, and so share its memory and its I/O limit.
 //
-// Before it looks for a compaction, the loop removes the bytes of erased keys: first their dead letters (`letters`), and then their own
-// records (`eraser`).
+// An *erasure* is a request to remove all records of one key. Before it looks for a compaction, the loop removes the bytes of erased keys:
+// first their dead letters (`letters`), and then their own records (`eraser`).
 
 import type { TaskLoop, TaskRun, TaskScope } from '../../base/async/task-scope.ts'
 import { valuesWhere } from '../../base/layered-map.ts'
@@ -107,8 +107,8 @@ export class LogCleaner {
   }
 
   /**
-   * Whether a backup forbids new compactions. One could remove a record below the backup's cut in favour of one above it. A compaction that
-   * is already in progress may go on, because it ends below the cut.
+   * Whether a backup forbids new compactions. One could remove a record below the backup's end offset in favour of one above it. A
+   * compaction that is already in progress may go on, because it ends below that offset.
    */
   get #isPausedForBackup(): boolean {
     const backups = this.#context.registry.appliedImage.backups.values()

@@ -1,6 +1,7 @@
-// Decides when a replica removes the bytes of erased keys, and of deleted records in its first segment (ADR 100). An erasure only appends a
-// marker; to apply the marker is to rewrite the segments without the key's earlier records. The eraser waits for half of
-// `log.cleaner.erase.max.lag.ms`, so that one pass over the log serves many erasures. The LogCleaner calls it between compactions.
+// Decides when a replica removes the bytes of erased keys, and of deleted records in its first segment (ADR 100). The erasure of a key only
+// appends a marker, a special tombstone; to apply the marker is to rewrite the segments without the key's earlier records. The eraser waits
+// for half of `log.cleaner.erase.max.lag.ms`, so that one pass over the log serves many erasures. The LogCleaner calls it between
+// compactions.
 //
 // Aging time is monotonic time plus the time that a test has skipped.
 import { AssertionError } from '../../base/assert.ts'

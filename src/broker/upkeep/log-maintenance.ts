@@ -1,4 +1,5 @@
-// Runs a broker's background tasks on its logs: scrubbing for corruption, repair, retention, compaction and checkpoints.
+// Runs a broker's background tasks on its logs: scrubbing for corruption, repair, retention, compaction, the removal of erased keys, and
+// checkpoints. A *forced recovery* is an operator's restart of the cluster from the metadata that is left, which may be outdated.
 
 import { AssertionError } from '../../base/assert.ts'
 import type { TaskRun } from '../../base/async/task-scope.ts'

@@ -1,5 +1,7 @@
 // Describes the problems of this broker's logs as findings for the health check, each with a message and advice for the operator. It does
 // no I/O: the startup, a read or the scrubber, which verifies every log periodically, has already found them.
+//
+// A *standby* is a node that copies every partition without being a replica.
 
 import { operand, shellQuote } from '../../base/display.ts'
 import { messageWithCauses } from '../../base/errors.ts'
@@ -88,23 +90,22 @@ function* damageProblems({ nodeId, registry }: HostingContext): Iterable<NodeFin
       hosted?.leader &&
       topic.partitions[partition]!.isr.length === 1 &&
       replicas.every((id) => isBrokerActive(brokers.get(id)))
-    const gap = isGapOnLeader && { advice: gapAdvice(topic.name, hosted) }
-    const copies = hostsOf(registry.appliedImage, topic.partitions[partition]!)
-    // `copies` is the replicas plus the standbys. Without a corrupt `range`, the problem is a gap.
-    const fromStandby = copies.length > replicas.length && range !== undefined
+    const gapOverride = isGapOnLeader && { advice: gapAdvice(topic.name, hosted) }
+    const replicasAndStandbys = hostsOf(registry.appliedImage, topic.partitions[partition]!)
+    const fromStandby = replicasAndStandbys.length > replicas.length && range !== undefined
     yield replicas.length > 1
       ? {
           ...finding,
           advice:
             'The broker copies them from another replica or a standby by itself, so start the brokers that are down, and keep their disks. If all replicas run and this stays, none has the records: restore them from a backup under a new topic name.',
-          ...gap,
+          ...gapOverride,
         }
       : {
           ...finding,
           advice: fromStandby
             ? 'There is no other replica, but the broker copies the records from a standby that has them, so start the standbys that are down. If none does, restore the records from a backup under a new topic name, or accept their loss.'
             : 'There is no other replica. Keep the log, because its other records are intact. Unless the broker repairs it from the object store, restore the records from a backup under a new topic name, or accept their loss.',
-          ...gap,
+          ...gapOverride,
           ...(range &&
             !isInternalTopicName(topic.name) && { command: acceptLossCommand(topic.name, partition) }),
         }

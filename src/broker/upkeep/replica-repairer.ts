@@ -89,8 +89,9 @@ export class ReplicaRepairer {
       try {
         const isRepaired = await partition.log.repair.repair(range, async (fromOffset) => {
           const batches = await source(fromOffset)
-          // The source may have compacted its batches beyond a standby's point, so a standby may have to give up its point for the repair.
-          // It does so only now that a source has responded, because a point with a corrupt range is better than none.
+          // A standby is a node that copies every partition, and its *point* is the offsets to which a recovery there takes the logs back.
+          // The source may have compacted its batches beyond that point, so a standby may have to give it up for the repair. It does so
+          // only now that a source has responded, because a point with a corrupt range is better than none.
           await this.#context.pointGuard.beforeRepair(partition.key, offset)
           return batches
         })

@@ -1,6 +1,9 @@
 // Periodically rolls old active segments, and deletes records beyond retention.ms or retention.bytes from the logs that this
 // broker leads. Followers trim their logs to the leader's log start offset. So only the leader's clock decides, and a replica
 // without a leader deletes nothing.
+//
+// An *arrival mark* (`log.arrivals.marks`) is the offset at which the leader's log ended at some time. It dates the records whose
+// timestamps are missing, old or in the future.
 import type { PeriodicTask, TaskRun } from '../../base/async/task-scope.ts'
 import type { Clock } from '../../base/clock.ts'
 import {
@@ -129,7 +132,8 @@ export class RetentionCheck {
     const { logStartOffset } = log
     // Take the marks after the segments, which may have got old records in the meantime.
     const limits = currentLimits()
-    // The plan is a new log start offset. It stays at or below `deletableBelow`, which normally keeps open transactions in the log.
+    // The plan is a new log start offset. It stays at or below `deletableBelow`, which normally keeps open transactions in the log. Whole
+    // segments come first, and only if none can go may the log start move into one.
     const plan =
       planRetention({ segments, logStartOffset, deletableBelow }, limits) ??
       (await planForFullFollower(leader)) ??

@@ -1,6 +1,6 @@
-// Reads the letters in a replica's own segments, including those of aborted and open transactions, so that erased ones can be removed. A
-// letter is a dead letter or its replay: a copy of another record, with headers that name that source. The result and the progress of a job
-// name the job in the same way, and count as letters too.
+// Reads the letters in a replica's own segments, including those of aborted and open transactions, so that the copies of an erased key's
+// records can be removed. A letter is a dead letter or its replay: a copy of another record, with headers that name that source. The result
+// and the progress of a job name the job in the same way, and count as letters too.
 import type { RecordCopy } from '../../formats/protocol/erasure.ts'
 import { isControl, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import { forEachBatch, RecordCursor } from '../../formats/record/batch-reader.ts'
@@ -78,9 +78,8 @@ export async function readLetters(
       if (isControl(batch, 0) || decompressed instanceof VltavaError) return
       chunk.sizeBytes += decompressed?.length ?? 0
       for (const cursor = new RecordCursor(batch, decompressed); cursor.next(); ) {
-        for (const { source, key: whole } of cursor.offset < offset
-          ? []
-          : sourcesOfLetter(log, topic, cursor)) {
+        if (cursor.offset < offset) continue
+        for (const { source, key: whole } of sourcesOfLetter(log, topic, cursor)) {
           const key = whole?.subarray(0, LOOKUP_KEY_MAX_BYTES + 1)
           const place = { offset: cursor.offset, batchEndOffset: chunk.nextOffset }
           chunk.letters.push({ ...place, key: key === undefined ? null : new Uint8Array(key), source })
