@@ -13,8 +13,9 @@ type TimerName = 'setTimeout' | 'clearTimeout' | 'setImmediate' | 'clearImmediat
 /** Test runners also fake node:timers, so its functions are captured when this module loads. */
 function realTimer<Name extends TimerName>(name: Name): (typeof timers)[Name] {
   const setter = name.endsWith('Timeout') ? 'setTimeout' : 'setImmediate'
-  if (nodeUtil().promisify.custom in unwrapFakeTimer(timers[setter], setter))
-    return unwrapFakeTimer(timers[name], name)
+  // Node's own `setTimeout` and `setImmediate` are recognized by their promisified variant.
+  const isOriginalReachable = nodeUtil().promisify.custom in unwrapFakeTimer(timers[setter], setter)
+  if (isOriginalReachable) return unwrapFakeTimer(timers[name], name)
   // node:test's timer mocks hide the original, so look the function up on each call; this works once the mocks are reset.
   return ((...args: unknown[]): unknown =>
     Reflect.apply(timers[name], undefined, args)) as (typeof timers)[Name]

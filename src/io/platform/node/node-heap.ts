@@ -55,6 +55,7 @@ export function tuneHeap(memoryMaxBytes: number, engine: JsEngine = V8, savingSh
     engine.setFlag(`--heap-growing-percent=${percent}`)
     if (maySave) engine.setFlag(isSaving ? '--optimize-for-size' : '--no-optimize-for-size')
   }
+  // With a headroom of 128 MiB, a heap of 40 MiB may grow by 300 %. A heap above the headroom gets 0, which is V8's default.
   const update = (): void =>
     set(
       100 * Math.floor(headroomBytes / engine.heapBytes()),

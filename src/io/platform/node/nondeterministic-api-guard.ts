@@ -1,4 +1,5 @@
-// Makes the real clock, timers, randomness and I/O throw while simulated code runs, to keep runs deterministic (SIM-2).
+// Keeps simulations deterministic (SIM-2): the APIs in the three lists below throw while simulated code runs. Those are the common ways to
+// the real clock, timers, randomness and I/O. Anything else, such as `readFileSync`, still works.
 import { syncBuiltinESMExports } from 'node:module'
 
 type PatchableObject = Record<string, unknown>
@@ -126,10 +127,10 @@ export class NondeterministicApiGuard {
     const real = (globalThis as unknown as PatchableObject)[name]
     if (typeof real !== 'function') return
     const throwIfEnforcing = (method = ''): void => this.#throwIfEnforcing(`${name}${method}`)
-    const readsClock = (args: readonly unknown[]): boolean => name !== 'Date' || args.length === 0
+    const isForbidden = (args: readonly unknown[]): boolean => name !== 'Date' || args.length === 0
     const wrapper: unknown = new Proxy(real, {
       construct(target, args: unknown[], newTarget): object {
-        if (readsClock(args)) throwIfEnforcing()
+        if (isForbidden(args)) throwIfEnforcing()
         return Reflect.construct(target, args, newTarget === wrapper ? target : newTarget) as object
       },
       apply(target, self, args: unknown[]): unknown {
