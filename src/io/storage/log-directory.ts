@@ -261,7 +261,7 @@ export class LogDirectory {
     return this.#files.meta.clusterId
   }
 
-  /** The last forced recovery that this directory belongs to, and how far it has come here; undefined if there was none. */
+  /** The last forced recovery (`vltava cluster recover`) that this directory belongs to, and its progress here; undefined if none. */
   get recovery(): DirectoryRecovery | undefined {
     return this.#files.meta.recovery
   }

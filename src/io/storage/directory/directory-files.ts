@@ -2,7 +2,8 @@
 // - meta.json, the identity of the directory (directory-identity.ts).
 // - `clean-shutdown`, a marker that exists only while the node is stopped, and only if the stop has flushed everything.
 // - `broker-epoch`, the epoch of the broker's last registration.
-// - Three checkpoints with one offset for each log: `recovery-points`, `high-watermarks` and `log-start-offsets`.
+// - Three checkpoints with one offset for each log: `recovery-points`, `high-watermarks` and `log-start-offsets`. The first two are not
+//   always written whole: added and removed logs can go into a small file of changes (OffsetCheckpoint).
 
 import { assert } from '../../../base/assert.ts'
 import { SerialExecutor } from '../../../base/async/concurrency.ts'

@@ -1,5 +1,5 @@
-// The life of a data directory's journal: recovers it at startup, creates it once the cluster allows it, and closes it. The order of
-// the steps makes a crash between any two of them harmless:
+// The life of a data directory's journal, the write-ahead file that the small appends of all its logs share. This class recovers it at
+// startup, creates it once the cluster allows it, and stops it. The order of the steps makes a crash between any two of them harmless:
 //
 //   - Creation: write the file under a temporary name, rename it, record it in meta.json, and only then add entries.
 //   - Recovery: replay and fsync the entries, flag the logs that corruption may affect, and only then empty the journal.
@@ -57,7 +57,7 @@ export class JournalManager {
     this.journal = new Journal(context, settings, this.#reserve)
   }
 
-  /** Replays and empties the journal. Call before any log opens. */
+  /** Replays and empties the journal, and removes it unless it has a valid header and the configured size. Call before any log opens. */
   async recover(logDirectories: LogDirectories): Promise<void> {
     if (!this.#files.meta.hasJournal) return
     const { fileSystem } = this.#context

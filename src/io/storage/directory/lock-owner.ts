@@ -81,43 +81,51 @@ export async function readLockOwnerPid(reader: LockReader, directory: string): P
 
 /** Whether the owner's pid is known to mean nothing to this process. */
 export function isInOtherPidNamespace({ process }: LockReader, { pidNamespace }: LockOwner): boolean {
-  return pidNamespace !== undefined && pidNamespace !== (process.pidNamespace ?? pidNamespace)
+  const areBothKnown = pidNamespace !== undefined && process.pidNamespace !== undefined
+  return areBothKnown && pidNamespace !== process.pidNamespace
 }
 
-/** Whether the owner still runs. A frozen process counts as alive. If the result is `unknown`, only a probe can decide. */
-export function ownerLiveness(
-  reader: LockReader,
-  directory: string,
-  owner: LockOwner,
-): 'alive' | 'dead' | 'unknown' {
-  const { process } = reader
-  if (isInOtherPidNamespace(reader, owner)) {
-    // A shared volume may not carry holds from one machine to another.
-    const isSameKernel = owner.bootId !== '' && owner.bootId === process.identity?.bootId
-    const isHeld = isSameKernel ? isHeldByOwner(reader, directory, owner) : null
-    if (isHeld === null) return 'unknown'
-    return isHeld ? 'alive' : 'dead'
-  }
-  if (process.isRunning(owner)) {
-    const mayPidBeReused = owner.bootId === '' || owner.startTime === ''
-    return mayPidBeReused && isHeldByOwner(reader, directory, owner) === false ? 'dead' : 'alive'
-  }
-  if (process.pidNamespace === undefined) return 'dead'
+/** A frozen process counts as alive. If the liveness is `unknown`, only a probe can decide. */
+type Liveness = 'alive' | 'dead' | 'unknown'
+
+/** Whether the owner still runs. Its pid is either out of this process's sight, in use, or not in use. */
+export function ownerLiveness(reader: LockReader, directory: string, owner: LockOwner): Liveness {
+  if (isInOtherPidNamespace(reader, owner)) return livenessByHold(reader, directory, owner)
+  if (!reader.process.isRunning(owner)) return livenessOfUnusedPid(reader, directory, owner)
+  // Without a boot id or a start time, the pid may belong to another process by now. A hold that has ended shows that.
+  const mayPidBeReused = owner.bootId === '' || owner.startTime === ''
+  return mayPidBeReused && holdState(reader, directory, owner) === 'free' ? 'dead' : 'alive'
+}
+
+function livenessByHold(reader: LockReader, directory: string, owner: LockOwner): Liveness {
+  // A shared volume may not carry holds from one machine to another.
+  const isSameKernel = owner.bootId !== '' && owner.bootId === reader.process.identity?.bootId
+  const hold = isSameKernel ? holdState(reader, directory, owner) : 'unknown'
+  if (hold === 'unknown') return 'unknown'
+  return hold === 'held' ? 'alive' : 'dead'
+}
+
+function livenessOfUnusedPid(reader: LockReader, directory: string, owner: LockOwner): Liveness {
+  // A reader has no pid namespace if no other container or machine can reach its disk.
+  if (reader.process.pidNamespace === undefined) return 'dead'
+  // A lock from before release 0.5.0 names no namespace, so only a low pid suggests that its owner is in another container.
   if (owner.pidNamespace === undefined) return owner.pid < CONTAINER_PID_LIMIT ? 'unknown' : 'dead'
-  // The pid is not running. A hold may mean that the owner is hidden in /proc, or is still exiting. But it proves nothing, because on
-  // Windows any program may have the file open.
-  return isHeldByOwner(reader, directory, owner) === true ? 'unknown' : 'dead'
+  // A hold may mean that the owner is hidden in /proc, or is still exiting. But it proves nothing, because on Windows any program may
+  // have the file open.
+  return holdState(reader, directory, owner) === 'held' ? 'unknown' : 'dead'
 }
 
-function isHeldByOwner(
+/** The state is `unknown` if the file system has no holds, or if the owner's file is missing or cannot be tested. */
+function holdState(
   { fileSystem: { holds } }: LockReader,
   directory: string,
   owner: LockOwner,
-): boolean | null {
-  if (holds === undefined) return null
-  const isHeld = holds.isHeld(joinPath(directory, holdName(owner)))
-  const original = owner.directory ?? directory
-  if (isHeld === true || original === directory) return isHeld
+): 'held' | 'free' | 'unknown' {
+  if (holds === undefined) return 'unknown'
+  const isHeldHere = holds.isHeld(joinPath(directory, holdName(owner)))
+  if (isHeldHere === true) return 'held'
   // Nobody holds the file in a copy of the directory, but a copy must not start unnoticed beside its original.
-  return holds.isHeld(joinPath(original, holdName(owner))) === true ? true : isHeld
+  const original = owner.directory ?? directory
+  if (original !== directory && holds.isHeld(joinPath(original, holdName(owner))) === true) return 'held'
+  return isHeldHere === false ? 'free' : 'unknown'
 }

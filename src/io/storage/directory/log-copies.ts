@@ -1,6 +1,6 @@
 // Copies of records that a replica is about to discard, but that may still be needed. Each is the *tail* of a log, its batches from one
 // offset to the log end, in one file with the format of a segment. SavedTails keeps copies for the operator, and PointCopies for the
-// recovery of a standby.
+// recovery of a standby, which is a node that copies all partitions without being one of their replicas.
 import { totalBytes } from '../../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { baseOffsetOf } from '../../../formats/record/batch-format.ts'
@@ -146,6 +146,7 @@ export class SavedTails {
 
   /**
    * Durably copies the batches from the offset to the log end, except corrupt ones.
+   * @param spareBytes how much may be written before the disk counts as full; null if that is unknown
    * @returns the path of the copy; null if it was cancelled
    * @throws VltavaError DISK_FULL; file system errors. No partial file stays.
    */
@@ -232,9 +233,10 @@ interface PointCopiesOptions {
 }
 
 /**
- * A standby can be recovered to its point only while its logs have the records of that point. Sometimes it must empty or truncate such a
- * log to follow the leader. It then first copies the log into `standby-point-logs`, which keeps the point usable until the next point is
- * stored. A recovery puts the records of the copies back into the logs (ADR 111).
+ * A standby's *point* is an end offset for each partition, chosen so that no transaction is split. A recovery takes the standby's logs back
+ * to the point, so they must still have its records. But sometimes the standby must empty or truncate such a log to follow the leader. It
+ * then first copies the log into `standby-point-logs`, which keeps the point usable until the next point is stored. A recovery puts the
+ * records of the copies back into the logs (ADR 111).
  *
  * Calls must not overlap.
  */

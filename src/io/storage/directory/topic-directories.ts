@@ -1,6 +1,7 @@
 // Creates, lists and deletes the directories topics/<topic id>/<partition>. Beside them lie deleted logs that await their removal, logs
 // that were set aside for the operator, and saved tails (records that a follower copied before it truncated them). Entries with other names
 // are never touched.
+// TopicDirectories has the single operations, LogCreator orders them to create logs, and `findStrayCopy` searches for leftover records.
 
 import { assert } from '../../../base/assert.ts'
 import { forEachConcurrently } from '../../../base/async/concurrency.ts'
@@ -256,12 +257,10 @@ function runStep(group: Set<Creation>, step: (creation: Creation) => Promise<voi
 const SEGMENT_COPY_NAME = /^(\d{20})(?:-\d{20})?\.log\./
 
 /**
- * An erasure is complete only when no file of the broker has the erased records any more. So this looks for records of a partition
- * outside its log: in deleted segments and logs that await their removal, in the copies that a follower saves before a truncation (saved
- * tails), and in logs that were set aside under another name. It lists the directories on disk, so that it also sees what a failed removal
- * has left.
- *
- * The first path, relative to the data directory, that may have records from before the offset; null if there is none.
+ * An erasure, which removes all records of a key, is complete only when no file of the broker has them any more. So this looks for records
+ * of a partition outside its log: in deleted segments and logs that await their removal, in saved tails, and in logs that were set aside
+ * under another name. It lists the directories on disk, so that it also sees what a failed removal has left.
+ * @returns the first path, relative to the data directory, that may have records from before the offset; null if there is none.
  */
 export async function findStrayCopy(
   { fileSystem, path }: { readonly fileSystem: FileSystem; readonly path: string },

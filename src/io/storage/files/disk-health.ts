@@ -78,9 +78,9 @@ export const DISK_SPACE_SETTINGS_DEFAULT: DiskSpaceSettings = {
 }
 
 /**
- * The kinds of writes that may use a part of the reserve, because queues need them to drain a full disk. Each value is the share of the
- * reserve that must stay free. Dead letters and results (`job-outcomes`) stop first, so that they cannot crowd out the acknowledgements
- * that a coordinator stores.
+ * The *reserve* is the free space that ordinary appends must leave. These kinds of writes may use a part of it, because queues (share
+ * groups) need them to drain a full disk. Each value is the share of the reserve that must stay free. Dead letters and the results of jobs
+ * (`job-outcomes`) stop first, so that they cannot crowd out the acknowledgements that a coordinator stores.
  */
 const RESERVE_KEPT_FREE = { 'job-outcomes': 1 / 2, coordinator: 1 / 4 } as const
 
