@@ -293,7 +293,7 @@ class TransactionCheck {
   addBatch({ bytes, at, position, baseOffset, nextOffset, isCrcRight }: CrcCheckedBatch, path: string): void {
     if (!isCrcRight) return
     // A gap in the offsets means damage, which is reported anyway. After it, no transaction is compared with the index.
-    if (baseOffset !== (this.#nextOffset ?? baseOffset)) this.#indexEndOffset = 0
+    if (this.#nextOffset !== null && baseOffset !== this.#nextOffset) this.#indexEndOffset = 0
     this.#nextOffset = nextOffset
     this.#scan.apply(bytes, at, 0)
     if (!isControl(bytes, at) || readMarker(bytes, at) !== null) return
@@ -343,7 +343,9 @@ class TransactionCheck {
       const entry = entryByMarker.get(lastOffset)
       // An entry starts earlier if batches were removed since, and may omit those that count as deleted.
       const isListed = entry?.producerId === producerId && entry.firstOffset <= firstOffset
-      if (isAborted ? isListed || firstOffset < this.#index.startOffset : entry === undefined) continue
+      const mayBeOmitted = firstOffset < this.#index.startOffset
+      const isIndexRight = isAborted ? isListed || mayBeOmitted : entry === undefined
+      if (isIndexRight) continue
       const outcome = isAborted
         ? 'aborted, but the index lacks it'
         : 'committed, but the index lists it as aborted'

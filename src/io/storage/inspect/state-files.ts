@@ -41,6 +41,7 @@ const BROKER_EPOCH = {
  * The state files by name. Among them are:
  * - `applied-metadata`: the position of the latest committed metadata that the node has applied;
  * - `superseded`: a forced recovery has replaced the cluster that this directory belongs to;
+ * - `standby-point`: the end offsets to which a standby, a node that copies all partitions for disaster recovery, can be recovered;
  * - `formation`: the cluster's id and its initial voters;
  * - `hard-state`: a controller's Raft term and vote.
  */
