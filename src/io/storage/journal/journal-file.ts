@@ -1,7 +1,7 @@
 // The journal's file: its layout (docs/reference/storage-format.md), and the writes to it. It has two copies of a header, then a ring of
 // 512-byte sectors. One write of the journal is a *round*, which fills whole sectors. Sectors are numbered without end, and sector n lies
 // in slot n mod the ring size. The quotient is its generation, so a sector left over from an earlier pass never has the expected sequence
-// number.
+// number. DiskReserve, at the end, manages a second file, which only sets disk space aside.
 
 import { isZero, viewOf } from '../../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
@@ -333,9 +333,11 @@ export class JournalFile {
    */
   async wipe(sequence: number, endSequence: number, nextSequence: () => number): Promise<void> {
     const { ringSectors } = this
+    // The first sector from `from` on whose slot no later round has reused. Appends go on, so this can rise during every await.
     const firstUnused = (from: number): number => Math.max(from, nextSequence() - ringSectors)
     for (let start = firstUnused(sequence), end = start; start < endSequence; start = firstUnused(end)) {
-      end = Math.min(endSequence, start + WIPE_CHUNK_SECTORS, start + ringSectors - (start % ringSectors))
+      const ringEnd = start + ringSectors - (start % ringSectors)
+      end = Math.min(endSequence, start + WIPE_CHUNK_SECTORS, ringEnd)
       const position = positionOfSector(start, ringSectors)
       const bytes = await readRange(this.#handle, {
         position,

@@ -66,7 +66,10 @@ export interface JournaledLog {
   syncSegment(): Promise<void>
 }
 
-/** How far the entries of one log have come. Each offset is NO_OFFSET while the log has no entries in that stage. */
+/**
+ * How far the entries of one log have come. They are queued, being written, written, and then being fsynced. Each stage has an end offset,
+ * which is NO_OFFSET while the log has no entries in that stage.
+ */
 export class JournalProgress {
   /** The partition key in UTF-8. */
   readonly encodedKey: Uint8Array
@@ -270,6 +273,10 @@ export class Journal {
     return this.#active === null ? 0 : this.#active.writer.nextSequence - this.#startSequence
   }
 
+  /**
+   * Starts the first that applies: a checkpoint and a wipe once the timer has fired, a checkpoint if the ring is half full, a write-back if
+   * the write buffers are half full, or the timer if any sector is not wiped yet.
+   */
   #maintainIfDue(): void {
     const { failure } = this.#context
     if (this.#maintenance !== null || this.#isBackingOff || this.#isClosing || failure.hasFailed) return
