@@ -31,6 +31,8 @@ import type { KeyIndex } from './key-index.ts'
 
 /** With the default index.interval.bytes, the batch header is in the first or second block after the offset index's position. */
 const HEADER_READS_MAX = 3
+/** Marks a small read that the page cache will probably serve, and that may therefore run on the calling thread. */
+const IS_LOOKUP = true
 
 /**
  * Resolves to a batch with only the entry's record. Only the entry's checksum vouches for it, so any doubt gives null. The caller
@@ -52,32 +54,46 @@ export async function readExtent({ log, context }: KeyIndex, entry: KeyEntry): P
   }
 }
 
+/**
+ * Returns the header of the entry's batch, followed by the bytes of the extent. It finds the batch by reading blocks from the offset
+ * index's position on. The extent needs a read of its own only if it reaches beyond the block that has the header.
+ */
 async function readHeaderAndExtent(
   view: SegmentView,
   { offset, extent }: KeyEntry,
   block: Uint8Array,
 ): Promise<Uint8Array | null> {
-  let { position } = view.offsetIndex.floor(offset)
-  for (let reads = 0; reads < HEADER_READS_MAX && position < view.sizeBytes; reads++) {
-    const filled = await view.handle.read(block, position, true)
-    let at = 0
-    while (at + HEADER_BYTES <= filled && nextOffsetOf(block, at) <= offset)
-      at += Math.max(HEADER_BYTES, batchSizeOf(block, at))
-    position += at
-    if (at + HEADER_BYTES > filled) continue
-    const start = extentPosition(extent)
-    const length = Math.min(extentMaxBytes(extent), batchSizeOf(block, at) - start)
+  let batchPosition = view.offsetIndex.floor(offset).position
+  for (let reads = 0; reads < HEADER_READS_MAX && batchPosition < view.sizeBytes; reads++) {
+    const filledBytes = await view.handle.read(block, batchPosition, IS_LOOKUP)
+    const batchAt = skipBatchesBefore(offset, block, filledBytes)
+    batchPosition += batchAt
+    const hasHeader = batchAt + HEADER_BYTES <= filledBytes
+    if (!hasHeader) continue
+    const startInBatch = extentPosition(extent)
+    const length = Math.min(extentMaxBytes(extent), batchSizeOf(block, batchAt) - startInBatch)
     if (length <= 0) return null
     const pooled = Buffer.allocUnsafe(HEADER_BYTES + length)
     const bytes = new Uint8Array(pooled.buffer, pooled.byteOffset, pooled.length)
-    bytes.set(block.subarray(at, at + HEADER_BYTES))
-    if (at + start + length <= filled)
-      bytes.set(block.subarray(at + start, at + start + length), HEADER_BYTES)
-    else if ((await readFully(view.handle, bytes.subarray(HEADER_BYTES), position + start, true)) < length)
-      return null
-    return bytes
+    bytes.set(block.subarray(batchAt, batchAt + HEADER_BYTES))
+    const extentAt = batchAt + startInBatch
+    if (extentAt + length <= filledBytes) {
+      bytes.set(block.subarray(extentAt, extentAt + length), HEADER_BYTES)
+      return bytes
+    }
+    const target = bytes.subarray(HEADER_BYTES)
+    const readBytes = await readFully(view.handle, target, batchPosition + startInBatch, IS_LOOKUP)
+    return readBytes < length ? null : bytes
   }
   return null
+}
+
+/** The index in the block of the batch with the offset. If the block lacks that batch's header, the index at which to read on. */
+function skipBatchesBefore(offset: Offset, block: Uint8Array, filledBytes: number): number {
+  let at = 0
+  while (at + HEADER_BYTES <= filledBytes && nextOffsetOf(block, at) <= offset)
+    at += Math.max(HEADER_BYTES, batchSizeOf(block, at))
+  return at
 }
 
 const PAGE_MARKERS = 1_024

@@ -2,6 +2,7 @@
 // tail). The older ones are in sorted, immutable files (runs), each for one range of offsets.
 // The index knows nothing of roles, commits or transactions. It follows the log's appends and truncations, including appends that are still
 // queued. If it cannot take an append, for example for lack of memory, it stays behind, and KeyIndexes reads the rest from the log.
+// A *marker* here is an erasure marker: a record that asks for the removal of all older records of its key, which then count as erased.
 import { assert } from '../../../base/assert.ts'
 import type { Log } from '../../../base/log.ts'
 import { hasSpace, indexBatches } from '../../../core/keys/index-batches.ts'
@@ -59,7 +60,7 @@ export class KeyIndex implements AppendListener {
   unchangedBelow: Offset
   /** No record from this offset on is erased. That is true even while the index is behind. */
   unerasedFrom: Offset
-  /** The last marker that this broker has agreed to delete as the leader, or -1. Its records are gone too, but a worker may hold one. */
+  /** The last marker that this broker has agreed to delete as the leader, or -1. Its records are gone too, but a client may hold one. */
   deletedErasure: Offset = -1
   readonly #options: KeyIndexOptions
   #hasher: KeyHasher | null = null
@@ -167,7 +168,7 @@ export class KeyIndex implements AppendListener {
     try {
       if (wasCurrent) this.add(append.bytes, 'append')
     } catch (error) {
-      // The upkeep meets the same error when it reads the batch, and reports it.
+      // KeyIndexes meets the same error when it reads the batch from the log, and reports it.
       if (!(error instanceof VltavaError)) throw error
     }
     if (!this.isCurrent) this.#queued.push(append)
@@ -384,6 +385,7 @@ export class KeyIndex implements AppendListener {
     this.#charge()
   }
 
+  /** Reports the tail's current size to the memory budget. */
   #charge(): void {
     this.context.budget.onTailResized(this.#chargedBytes, this.#tail.sizeBytes)
     this.#chargedBytes = this.#tail.sizeBytes

@@ -217,7 +217,7 @@ export class KeyIndexes {
       const due = [...this.#hosted.values()].filter((hosted) => this.#dueStep(hosted, name) !== null)
       await forEachConcurrently(due, concurrency, async (hosted) => {
         for (let i = 0; i < awaitedStepsMax; i++) {
-          const awaited = this.#nextAwaited(name)
+          const awaited = this.#takeTurnOfAwaited(name)
           if (awaited === null) break
           await this.#serve(awaited, name)
         }
@@ -227,14 +227,16 @@ export class KeyIndexes {
     })
   }
 
-  #nextAwaited(name: TaskName): HostedIndex | null {
+  /** The first awaited index with a due step, which moves to the end of the queue. On the way, it drops those that have caught up. */
+  #takeTurnOfAwaited(name: TaskName): HostedIndex | null {
     for (const [hosted, offset] of this.#awaited) {
       const isReached = hosted.index.isCurrent || hosted.index.coveredBelow >= offset
-      if (!isReached && this.#dueStep(hosted, name) === null) continue
-      this.#awaited.delete(hosted)
-      if (isReached) continue
-      this.#awaited.set(hosted, offset)
-      return hosted
+      if (isReached) this.#awaited.delete(hosted)
+      else if (this.#dueStep(hosted, name) !== null) {
+        this.#awaited.delete(hosted)
+        this.#awaited.set(hosted, offset)
+        return hosted
+      }
     }
     return null
   }
@@ -325,9 +327,11 @@ export class KeyIndexes {
     const { count, sizeBytes } = index.tail
     if (count >= budget.runEntries || index.tailLogBytes >= TAIL_LOG_MAX_BYTES) return true
     // A small tail waits for the memory of larger ones, because a file costs as much as thousands of entries.
-    return budget.isLow && count >= RUN_ENTRIES_MIN && sizeBytes * this.#hosted.size >= budget.tailBytes
+    const isAtLeastAverage = sizeBytes * this.#hosted.size >= budget.tailBytes
+    return budget.isLow && count >= RUN_ENTRIES_MIN && isAtLeastAverage
   }
 
+  /** Merges only runs after the last busy one, while `#nextRewrite` takes those before the first. So the two never share a run. */
   #nextMerge(hosted: HostedIndex, entriesMax: number): Step | null {
     if (hosted.index.runs.length < 2) return null
     const runs = committedRuns(hosted)
@@ -459,7 +463,10 @@ async function merge(index: KeyIndex, runs: readonly RunFile[]): Promise<void> {
   index.replaceRuns(runs, [await mergeRuns(index.context, runs, index.log.logStartOffset)])
 }
 
-/** Builds the oldest runs again from the log, without the records that compaction has removed. The old runs serve lookups meanwhile. */
+/**
+ * Builds the oldest runs again from the log, without the records that compaction has removed. The old runs serve lookups meanwhile. It
+ * fills a tail of its own, writes that as a run whenever it is full, and merges the new runs as they accumulate.
+ */
 async function reindex(
   index: KeyIndex,
   old: readonly RunFile[],

@@ -134,7 +134,7 @@ export class RunFile {
     const buffer = new Int32Array(Math.min(SCAN_BLOCKS, blockCount) * BLOCK_WORDS)
     for (let block = 0; block < blockCount; block += SCAN_BLOCKS) {
       const blocks = buffer.subarray(0, (blockCount - block) * BLOCK_WORDS)
-      await this.readBlocks(block, blocks, false)
+      await this.readBlocks(block, blocks, 'scan')
       filter.addBlocks(blocks)
     }
     if (this.isClosed) return
@@ -148,7 +148,7 @@ export class RunFile {
     const search = new RunSearch(this.header, hash, offset)
     const words = spareBlocks.take()
     for (let block = search.nextBlock; block >= 0; block = search.nextBlock) {
-      await this.readBlocks(block, words, true)
+      await this.readBlocks(block, words, 'lookup')
       search.onBlock(block, words)
     }
     spareBlocks.release(words)
@@ -163,7 +163,7 @@ export class RunFile {
     const offsets: Offset[] = []
     for (let i = first; i < this.header.count && offsets.length < limit; i++) {
       const at = (i % BLOCK_ENTRIES) * ENTRY_WORDS
-      if (i === first || at === 0) await this.readBlocks(Math.floor(i / BLOCK_ENTRIES), words, true)
+      if (i === first || at === 0) await this.readBlocks(Math.floor(i / BLOCK_ENTRIES), words, 'lookup')
       if (compareToHash(words, at, hash) !== 0 || offsetAt(words, at) >= range.endOffset) break
       offsets.push(offsetAt(words, at))
     }
@@ -172,16 +172,16 @@ export class RunFile {
   }
 
   /**
-   * Fills `target` with verified blocks. `isLookup` marks a small read that the page cache will probably serve.
+   * Fills `target` with verified blocks. A `lookup` is a small read that the page cache will probably serve.
    * @throws UnreadableRunError
    */
-  async readBlocks(firstBlock: number, target: Int32Array, isLookup: boolean): Promise<void> {
+  async readBlocks(firstBlock: number, target: Int32Array, kind: 'lookup' | 'scan'): Promise<void> {
     if (this.isClosed) throw new UnreadableRunError(this)
     const { handle, checksums } = this.#file
     let readBytes: number
     this.#readsInFlight++
     try {
-      readBytes = await readFully(handle, bytesOfWords(target), blockPosition(firstBlock), isLookup)
+      readBytes = await readFully(handle, bytesOfWords(target), blockPosition(firstBlock), kind === 'lookup')
     } catch (error) {
       throw isOutOfDescriptors(error) ? error : new UnreadableRunError(this, error)
     } finally {
@@ -318,7 +318,7 @@ async function writeRun(
   }
 }
 
-/** The position of the entry after this one, in consecutive blocks. */
+/** The position, in words, of the entry after this one. After the last entry of a block, that is the start of the next block. */
 function nextEntryAt(at: number): number {
   const isLastInBlock = (at & (BLOCK_WORDS - 1)) === (BLOCK_ENTRIES - 1) * ENTRY_WORDS
   return isLastInBlock ? (at | (BLOCK_WORDS - 1)) + 1 : at + ENTRY_WORDS
@@ -345,7 +345,7 @@ class RunInput {
     await this.#run.readBlocks(
       this.#readCount / BLOCK_ENTRIES,
       this.words.subarray(0, blockCountOf(count) * BLOCK_WORDS),
-      false,
+      'scan',
     )
     this.#readCount += count
     this.#bufferedCount = count
