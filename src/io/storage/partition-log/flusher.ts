@@ -226,6 +226,7 @@ export class Flusher {
   }
 
   #advanceFlushedOffset(): void {
+    // The journal's fsync counts only up to the first record that bypassed the journal and is not fsynced yet.
     const journaledOffset = Math.min(this.#journalSyncedOffset, this.#bypassedStartOffset)
     const flushedOffset = Math.max(this.#recoveryPoint, journaledOffset)
     if (flushedOffset <= this.#flushedOffset) return

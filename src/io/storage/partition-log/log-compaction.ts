@@ -7,9 +7,8 @@
 //
 // Aborted batches are dropped, and committed ones become plain batches. A marker then expires like a tombstone (ADR 58).
 //
-// An erasure is the same rewrite with another filter, and also runs on logs that are not compacted (ADR 100).
-//
-// A plain "marker" is the control batch that ends a transaction, and not an erasure marker.
+// An *erasure* removes all records of a key that precede its *erasure marker*, a special tombstone. It is the same rewrite with another
+// filter, and also runs on logs that are not compacted (ADR 100). A plain "marker" is the control batch that ends a transaction.
 import { AbortedBatches } from '../../../core/log/aborted-transactions.ts'
 import {
   type CleanableSegment,
@@ -211,8 +210,8 @@ export class LogCompaction {
   }
 
   /**
-   * Lowers `compactedBelow` and `removedBelow` to the offset. Call before a standby truncates to its point, because a truncation below
-   * `compactedBelow` empties the log.
+   * Lowers `compactedBelow` and `removedBelow` to the offset. Call before a standby (a node that copies all partitions for disaster
+   * recovery) truncates to the offset to which it is recovered, because a truncation below `compactedBelow` empties the log.
    */
   async forgetLeaderCompactionBeyond(offset: Offset): Promise<void> {
     const { compactionState } = this.#context
@@ -279,6 +278,7 @@ export class LogCompaction {
     const expiredBelow = this.#expiredBelow(at.nowMs)
     const removableBelow = Math.min(expiredBelow, at.cleanedByAllBelow ?? 0)
     if (plan.isDue) return { ...plan, removableBelow, dirtyEndOffset: Number.POSITIVE_INFINITY }
+    // Even without enough dirty records, a compaction may be due so that tombstones and markers can go, here or on another replica.
     const { cleanedBelow, cleanings } = compactionState
     const dirtyEndOffset = planRemoval(plan, {
       cleanedBelow: this.#firstDirtyOffset,
@@ -426,6 +426,7 @@ export class LogCompaction {
     if (corrupt !== undefined) await this.#health.verifySegment(corrupt)
   }
 
+  /** Runs both passes. `compactedBelow` and `removedBelow` are stored before any record is removed, and `cleanedBelow` after the last. */
   async #compact(plan: LogCompactionPlan, run: CompactionRunOptions): Promise<CompactionOutcome | null> {
     const { compactionState, producers } = this.#context
     const scan = this.#createScanContext(run)

@@ -22,7 +22,7 @@ export interface LogContext extends TopicPartition {
   /** Of the whole data directory, like the disk space, the journal and the read buffers. */
   readonly failure: StorageFailure
   readonly diskSpace: DiskSpaceLimit
-  /** Without one, all appends go straight to the segments. */
+  /** The write-ahead file that the small appends of all logs share. Without one, all appends go straight to the segments. */
   readonly journal: Journal | null
   readonly readBuffers: ReadBuffers
   /** The buffers in which appended batches may have arrived. */
@@ -31,6 +31,7 @@ export interface LogContext extends TopicPartition {
   /** Keeps the latest batches in memory for readers. */
   readonly tailCache: TailCache
   readonly epochs: LeaderEpochsFile
+  /** When the records reached the leader. Retention uses that where their timestamps are old or in the future. */
   readonly arrivals: ArrivalsFile
   readonly segmentTimes: SegmentTimes
   readonly producers: LogProducers

@@ -207,6 +207,7 @@ export class LogCorruptionTracker {
     return this.#pendingSaves
   }
 
+  /** Replaces the segment's known ranges by those that it finds now. It records nothing if records are removed or moved meanwhile. */
   async #verifySegment(segment: LogSegment): Promise<boolean> {
     const { segments } = this.#context
     const { generation } = segments
@@ -223,11 +224,11 @@ export class LogCorruptionTracker {
     const added = updated.filter((range) => !known.includes(range))
     for (const range of added) if (this.#isAboveLogStart(range)) this.#logCorruption(range)
     for (const range of before.filter((other) => this.#isAboveLogStart(other))) {
-      const isRepaired = range.segmentBaseOffset === segment.baseOffset && !this.#ranges.includes(range)
-      if (
-        isRepaired &&
-        added.every((other) => other.offset > range.offset || range.offset >= other.endOffset)
-      ) {
+      const isGone = range.segmentBaseOffset === segment.baseOffset && !this.#ranges.includes(range)
+      const startsInAdded = added.some(
+        (other) => other.offset <= range.offset && range.offset < other.endOffset,
+      )
+      if (isGone && !startsInAdded) {
         const { path, position, offset, endOffset } = range
         this.#context.log.warn('log-repaired', { path, position, offset, endOffset })
       }

@@ -147,8 +147,8 @@ class LogLoader {
             cpu: this.#environment.cpu,
             toleratesCorruption: this.#options.toleratesCorruption,
             beforeTruncate: async () => {
-              // The controller must learn of a cut that may have taken acknowledged records. That is not needed after a clean shutdown, nor
-              // for the metadata log, which has no ISR.
+              // The controller must learn of a truncation that may have taken acknowledged records. That is not needed after a clean
+              // shutdown, nor for the metadata log, which has no ISR.
               if (!this.#options.toleratesCorruption || this.#options.wasClosedCleanly) return
               tailDropped = true
               // Persist `tailDropped` before truncating: afterwards nothing else shows that a tail was dropped.
@@ -453,6 +453,7 @@ async function readValidBatches(log: PartitionLog, offset: Offset): Promise<read
   }
 }
 
+/** An offset about REPLAY_WITHOUT_SNAPSHOT_MAX_BYTES before the log end, or the first offset of a shorter log. */
 async function findReplayStart(segments: LocalLog): Promise<Offset> {
   let leftBytes = REPLAY_WITHOUT_SNAPSHOT_MAX_BYTES
   for (const segment of segments.all.toReversed()) {

@@ -1,5 +1,5 @@
 // The transactions of one log, for readers, the leader and compaction: the last stable offset, the open transactions, and the index of
-// aborted ones. This is the shell of TransactionState, and reads the files of that index.
+// aborted ones. TransactionState has them in memory; this file adds the I/O, such as the files of that index.
 // Sometimes the state cannot know the transactions from some offset on, as after a corrupt batch. A rebuild is then pending: this class
 // scans the log from that offset, or from the start of the oldest transaction that was open there. Until the scan is done, the last stable
 // offset cannot pass the start of the scan (ADR 57).
@@ -37,7 +37,7 @@ import type { LogWriter } from './log-writer.ts'
 type ReadLog = (range: ReadRange) => Uint8Array[] | Promise<Uint8Array[]>
 
 const SCAN_READ_BYTES = 1024 * 1024
-/** A rebuild catches up with the appends this often before it makes them wait for the rest. */
+/** A rebuild catches up with the appends this many times before it makes them wait for the rest. */
 const CATCH_UP_PASSES = 3
 const NO_ABORTS: readonly AbortedTransaction[] = Object.freeze([])
 
@@ -133,7 +133,7 @@ export class LogTransactions implements TransactionUpkeep {
     const state = this.#state
     if (state === null || fromOffset >= endOffset) return NO_ABORTS
     if (fromOffset < this.#indexStartOffset) throw deletedError(fromOffset)
-    if (endOffset > (state.pendingRebuild?.fromOffset ?? endOffset)) throw rebuildingError()
+    if (state.pendingRebuild !== null && endOffset > state.pendingRebuild.fromOffset) throw rebuildingError()
     const recent = state.aborted.recentIn(fromOffset, endOffset)
     const files = state.aborted.filesIn(fromOffset, endOffset)
     if (files.length === 0) return recent

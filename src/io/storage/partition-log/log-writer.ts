@@ -10,6 +10,9 @@
 //
 // After a crash, the journal's entries are replayed into the segment files. So before those files are truncated or closed, the log adds a
 // *fence* to the journal, which voids its earlier entries.
+//
+// An *arrival mark* stores when records reached the leader, for retention. The *transactions flag* is a file that says that the log has
+// transactional batches. Like a new leader epoch, each is made durable before the records that need it (write-ahead-state.ts).
 
 import { AssertionError, assert } from '../../../base/assert.ts'
 import { type Deferred, deferred } from '../../../base/async/promises.ts'
@@ -141,8 +144,9 @@ export class LogWriter implements JournaledLog {
     this.#endOffsetWithQueued = endOffset
     if (newEpochs.length > 0) this.#latestEpochWithQueued = newEpochs.at(-1)!.epoch
     this.listener?.onAppend(append)
+    const mayOvertakeTask = this.#isTaskConcurrent && this.#queue.isEmpty
     const mustQueue =
-      (this.#isDraining && !(this.#isTaskConcurrent && this.#queue.isEmpty)) ||
+      (this.#isDraining && !mayOvertakeTask) ||
       newEpochs.length > 0 ||
       !epochs.isSaved ||
       !arrivals.isSaved ||

@@ -203,7 +203,7 @@ export class PartitionLog {
         `${queuedBytes} bytes of this partition wait for the disk and ${batches.length} more exceed the ${appendQueueBytes} ` +
           'that may; try again.',
       )
-    // Markers may use the reserved disk space: they are tiny, and read_committed consumers wait for them.
+    // Transaction markers may use the reserved disk space: they are tiny, and read_committed consumers wait for them.
     if (hasOnlyMarkers(batches)) return
     if (this.#reserveGrant !== null && this.#reserveGrant.untilMs <= clock.monotonicMs())
       this.#reserveGrant = null
@@ -436,7 +436,7 @@ export class PartitionLog {
     return this.#runBetweenWrites(() => this.#writer.rollIfOld())
   }
 
-  /** Stores the arrival marks that no append has stored. */
+  /** Stores the arrival marks that no append has stored. They tell retention when records reached the leader. */
   async saveArrivals(): Promise<void> {
     if (!this.arrivals.isSaved) await this.#runBetweenWrites(() => this.arrivals.save())
   }
@@ -491,7 +491,7 @@ export class PartitionLog {
       } finally {
         await this.#segments.discardWriteBuffer()
         await this.#writer.flusher.close()
-        // Void this log's journal entries, which the next log with this name must not get. Such a fence can fail only by failing the
+        // A fence voids this log's journal entries, which the next log with this name must not get. It can fail only by failing the
         // directory.
         await this.#writer.fence().catch(() => {})
         this.#removeFailureListener()

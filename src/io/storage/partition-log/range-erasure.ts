@@ -48,6 +48,7 @@ export async function findEndangeredTransaction(
   const isOneDataBatch =
     range.endOffset - range.offset === 1 && range.endPosition - range.position > MARKER_BYTES
   if (state === null || isOneDataBatch) return null
+  // Scan the log as if the range were gone, and note how the transactions end that are open at its start.
   const abortedByFirstOffset = new Map<Offset, boolean>()
   const scan = new TransactionScan(({ firstOffset, lastOffset }, isAborted) => {
     if (firstOffset < range.offset && lastOffset >= range.offset)
@@ -64,12 +65,14 @@ export async function findEndangeredTransaction(
   const losesMarker = aborted.find(({ lastOffset }) => lastOffset < range.endOffset)
   if (losesMarker !== undefined) return losesMarker.firstOffset
   if (open.length > 0) await scanIntactBatches(log, scan, range.endOffset, log.logEndOffset)
-  // Compare the outcome of each open transaction in the scan without the range with its true outcome.
-  const changed = open.find(
-    ({ producerId, firstOffset }) =>
-      abortedByFirstOffset.get(firstOffset) !==
-      aborted.some((one) => one.producerId === producerId && one.firstOffset < range.offset),
-  )
+  const changed = open.find(({ producerId, firstOffset }) => {
+    const isReallyAborted = aborted.some(
+      (one) => one.producerId === producerId && one.firstOffset < range.offset,
+    )
+    // This is undefined if no marker follows the range, which counts as a change too.
+    const isAbortedWithoutRange = abortedByFirstOffset.get(firstOffset)
+    return isAbortedWithoutRange !== isReallyAborted
+  })
   return changed?.firstOffset ?? null
 }
 

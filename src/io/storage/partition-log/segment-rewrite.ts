@@ -93,6 +93,7 @@ export async function scanSegment(
   let aborted: AbortedRange = { fromOffset: 0, endOffset: 0, batches: new AbortedBatches() }
   for (let isDone = false; !isDone; maxBytes = Math.min(CHUNK_BYTES, 2 * maxBytes)) {
     scan.throwIfAborted(segment)
+    // A chunk ends early at a transactional batch that `aborted` does not cover. The next chunk starts there, once more is loaded.
     let needsAborted = false
     const chunk = await segment.use(async (open) => {
       let processedBytes = 0

@@ -1,4 +1,7 @@
 // Finds offsets by timestamp, for ListOffsets. Skipped batches are verified too, because a corrupt timestamp could hide the match.
+//
+// A sealed segment has a *bound* that none of its timestamps exceeds. A search skips the segments whose bound is too early, and scans the
+// others from where their time index points. If a whole segment has no match, its bound is lowered for later searches.
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { baseOffsetOf, baseTimestampOf, isControl } from '../../../formats/record/batch-format.ts'
 import { RecordCursor } from '../../../formats/record/batch-reader.ts'

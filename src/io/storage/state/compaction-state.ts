@@ -13,7 +13,8 @@
 //
 // A log that was never compacted, nor replicated from a compacted one, has no such file.
 //
-// A *marker* is the commit or abort of a transaction, unless it is called an erasure marker.
+// A *marker* is the commit or abort of a transaction, unless it is called an erasure marker. That is a record which asks for the removal of
+// all older records of its key.
 import type { Log } from '../../../base/log.ts'
 import {
   addFinishedCompaction,
@@ -144,8 +145,8 @@ export class CompactionState {
   }
 
   /**
-   * Lowers `compactedBelow` and `removedBelow` to the offset, before a standby truncates to its point. Its records below the point were
-   * compacted only that far, whatever the leader reported with later batches.
+   * Lowers `compactedBelow` and `removedBelow` to the offset, before a standby (a node that copies all partitions for disaster recovery)
+   * is taken back to it. Its records below the offset were compacted only that far, whatever the leader reported with later batches.
    */
   async limitTo(offset: Offset): Promise<void> {
     if (Math.max(this.compactedBelow, this.removedBelow) <= offset) return

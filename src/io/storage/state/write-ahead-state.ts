@@ -139,7 +139,10 @@ interface MarkedLog {
   readonly settings: { readonly cleanupDeletes: boolean; readonly retentionMs: number | null }
 }
 
-/** The arrival marks of one log, and the file that stores them. The leader makes the marks, and its followers copy them. */
+/**
+ * The arrival marks of one log, and the file that stores them. A mark says at which offset the leader's log ended at some time. Retention
+ * uses the marks where timestamps are old or in the future. The leader makes them, and its followers copy them.
+ */
 export class ArrivalsFile {
   readonly #file: AtomicFile
   #marks: readonly ArrivalMark[]
