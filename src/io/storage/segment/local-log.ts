@@ -1,6 +1,6 @@
-// Owns the segments of one log, in offset order and without gaps (Kafka: LocalLog). It is the only code that creates, rolls, truncates,
-// deletes or replaces them, and it knows nothing of producers, leader epochs or checkpoints. Callers serialize changes through the
-// LogWriter's queue; only `writeBack` may be called at any time.
+// Owns the segments of one log, in offset order and without gaps (Kafka: LocalLog). It creates, rolls, truncates, deletes and replaces
+// them, and knows nothing of producers, leader epochs or checkpoints. Callers serialize changes through the LogWriter's queue; only
+// `writeBack` may be called at any time.
 import { assert } from '../../../base/assert.ts'
 import { deferred } from '../../../base/async/promises.ts'
 import { countWhile } from '../../../base/collections.ts'
@@ -58,7 +58,7 @@ export class LocalLog {
     return Math.max(this.startOffset, this.first.baseOffset)
   }
 
-  /** Whether the offset is after the objects, but before the local log. */
+  /** Whether the offset is after `remoteRange`, but before the local log. */
   isInGap(offset: Offset): boolean {
     return this.remoteRange !== null && offset >= this.remoteRange.endOffset && offset < this.startOffset
   }
@@ -326,7 +326,7 @@ export class LocalLog {
   }
 
   /**
-   * Replaces adjacent sealed segments by the fsynced `.cleaned` segment of a compaction  (see segment-files.ts).
+   * Replaces adjacent sealed segments by the fsynced `.cleaned` segment of a compaction (see segment-files.ts).
    * @returns a function that deletes the old files. That can be slow, so call it outside the writer's queue.
    */
   async replace(replaced: readonly LogSegment[], cleaned: OpenSegment): Promise<() => Promise<void>> {

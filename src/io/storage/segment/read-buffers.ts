@@ -1,9 +1,9 @@
 // The buffers into which segments and objects are read. A new large buffer costs more than the read that fills it: the kernel zeroes and
 // maps its pages, and V8 starts a full GC for every few dozen. So a buffer is used again once its last user is done.
 //
-// A buffer is lent to one read, held for a read-ahead, or a spare that waits for the next read. Spares and read-aheads count against the
-// budget of the tail cache (the latest batches of all logs), which evicts them like its own entries. A buffer that is not kept here goes to
-// the pool of the network's receive buffers.
+// A large buffer is *lent* from `take` until `recycle` or `discard`. A recycled one becomes a *spare* for the next read. Spares
+// and the lent buffers of read-aheads are *held*: they count against the budget of the tail cache (the latest batches of all logs), which
+// evicts them like its own entries. A buffer that is not kept here goes to another pool, that of the network's receive buffers.
 //
 // Buffers are not zeroed, and may hold records of another topic. Only views of batches that were read into them and verified may be passed
 // on.
@@ -74,6 +74,7 @@ export class ReadBuffers {
   recycle(views: readonly Uint8Array[]): void {
     for (const view of views) {
       const { buffer } = view
+      // A view from the tail cache may belong to the pool of receive buffers instead. That pool ignores all other views.
       this.#budget.receiveBuffers.endLoan(view)
       if (!this.#lent.delete(buffer)) continue
       if (this.#makeSpace(buffer.byteLength)) this.#hold(new Uint8Array(buffer), null)
@@ -93,10 +94,12 @@ export class ReadBuffers {
 
   /** Like `take`, but the buffer counts against the budget until it is released or evicted. Returns null if there is no space. */
   holdForReadAhead(sizeBytes: number, onEvicted: () => void): HeldBuffer | null {
-    const spare = this.#findSpare(sizeBytes)
-    return spare !== null || this.#makeSpace(sizeBytes) ? this.#hold(this.take(sizeBytes), onEvicted) : null
+    // If a spare fits, `take` uses it, and it has its space in the budget already.
+    const hasSpace = this.#findSpare(sizeBytes) !== null || this.#makeSpace(sizeBytes)
+    return hasSpace ? this.#hold(this.take(sizeBytes), onEvicted) : null
   }
 
+  /** Stops counting a buffer against the budget. That of a read-ahead stays lent. */
   release(held: HeldBuffer): void {
     if (!this.#spares.delete(held) && !this.#readAheads.delete(held)) return
     this.#heldBytes -= held.bytes.length

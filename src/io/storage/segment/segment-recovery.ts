@@ -284,7 +284,9 @@ async function hasLostSector(
   range: { readonly corruption: BatchScanPosition; readonly endPosition: number; readonly isFramed: boolean },
 ): Promise<boolean> {
   const { corruption, isFramed } = range
+  // A valid header begins with the high bytes of its offset. If the batch is framed, zeros up to the last byte of its length may be valid.
   const validZeroBytes = isFramed ? OFFSET_AND_LENGTH_BYTES - 1 : leadingZeroByteCount(corruption.offset)
+  // The last sector is shared with the next batch. If that batch's offset and length fit into it, they show that it was written.
   const endSectorBytes = range.endPosition % SECTOR_BYTES
   const includesLastSector = SECTOR_BYTES - endSectorBytes < OFFSET_AND_LENGTH_BYTES
   const endPosition = includesLastSector ? range.endPosition : range.endPosition - endSectorBytes

@@ -264,6 +264,7 @@ export class Segment implements LogSegment, FileOwner {
       const openSegment = new OpenSegment(this.#context, this.baseOffset, handle, await handle.size())
       const { indexBudget } = this.#context.cache
       await indexBudget.runIndexLoad(openSegment, () => openSegment.loadIndexes(this.endOffset))
+      // A complete offset index ends less than one index interval and one batch before the end of the file.
       const unindexedBytes = openSegment.sizeBytes - openSegment.offsetIndex.last.position
       const gapMaxBytes = BATCH_ABSOLUTE_MAX_BYTES + this.#context.indexIntervalBytes
       if (!openSegment.isSealed(this.endOffset) || unindexedBytes > gapMaxBytes)

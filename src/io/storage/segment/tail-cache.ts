@@ -154,6 +154,7 @@ export class TailCache {
     this.#budget.add(entry)
   }
 
+  /** Returns null unless the cache has the first offset of the range. The result has at most one view for each entry. */
   read(range: ReadRange): Uint8Array[] | null {
     const first = this.#entries[this.#firstLiveEntryIndex]
     if (first === undefined || range.offset < first.baseOffset) return null
