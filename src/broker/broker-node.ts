@@ -1,5 +1,8 @@
-// One broker: its constructor builds every component, and its methods start them, pass events between them, and stop them. The two ways
-// that matter most are described in requests/produce-handler.ts and fetch/fetch-handler.ts.
+// One broker: its constructor builds every component, and its methods start them, pass events between them, and stop them. The paths of a
+// produce and of a fetch request are described in requests/produce-handler.ts and fetch/fetch-handler.ts.
+//
+// A *feature* is a part on top of replication, such as groups or queues (feature/broker-feature.ts). The *lease* is the time for which the
+// broker may serve clients without news from the controller. A *standby* is a node that copies every partition for disaster recovery.
 
 import type { TaskScope } from '../base/async/task-scope.ts'
 import { ThresholdWaiters } from '../base/async/waiting.ts'
@@ -224,6 +227,7 @@ export class BrokerNode {
       }),
     )
     const { clockCheck, voterClockReader, letters } = this.maintenance
+    /** Each feature gets a context of its own, and so its own task scope. */
     const own = (): FeatureContext => ({ ...scoped(hosting), clockCheck })
     const producerIds = new ProducerIdAllocator(context)
     this.producerIds = producerIds
@@ -504,7 +508,7 @@ export class BrokerNode {
     this.maintenance.startRepair()
   }
 
-  /** The node has sidelined itself because of its disk, or has returned, or the fault has changed. */
+  /** Called when the node begins or ceases to leave its work to others because of a bad disk, or the disk's fault changes. */
   onVitalsChanged(): void {
     this.#stalledClients.update()
     this.#lifecycle.heartbeatNow()

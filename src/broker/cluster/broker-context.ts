@@ -37,7 +37,7 @@ export interface BrokerNodeOptions {
   /** What the node finds out about its own disk and CPU time. */
   readonly vitals: { readonly report: Vitals; readonly sidelined: Vitals['sidelined'] }
   readonly metadataCheckpoint: MetadataCheckpoint
-  /** On a standby, keeps deletion and compaction away from the records that its point needs. */
+  /** On a standby (a node that copies every partition for disaster recovery), protects the records that a recovery would need. */
   readonly pointGuard: PointGuard
   /** The metadata of this node's own controller, which applies only entries that it has fsynced. null without a controller. */
   readonly controllerImage: () => ClusterImage | null

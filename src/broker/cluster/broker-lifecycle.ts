@@ -2,7 +2,8 @@
 // Heartbeats then keep its session alive, and report the state of its logs, its disk and its links to other brokers.
 //
 // A broker starts fenced, which means that it may lead no partition. Its heartbeats ask to be unfenced once its logs are open.
-// Before a stop, they ask the controller to move its leaderships away.
+// Before a stop, they ask the controller to move its leaderships away. A *standby* is a broker that only copies the partitions,
+// for disaster recovery.
 
 import type { TaskRun } from '../../base/async/task-scope.ts'
 import { untilNextTickMs } from '../../base/clock.ts'

@@ -91,6 +91,7 @@ export class ControllerChannel {
   #removeCloseListener: () => void = () => {}
   #majorityRespondedAtMs = Number.NEGATIVE_INFINITY
   readonly #sleeper: InterruptibleSleep
+  /** The requests in flight, each under the function that fails it. */
   readonly #routeByAbortCallback = new Map<
     (reason: string) => void,
     { readonly route: ControllerRoute; readonly endsWithController: boolean }
@@ -161,12 +162,13 @@ export class ControllerChannel {
         lastError = toVltavaError(thrown)
         // `limitMs` has expired while bytes were still flowing. The network is slow, but the controller is there, so the route is kept.
         if (isSlowNetworkTimeout(lastError)) throw lastError
-        const moved = lastError.code === 'NOT_CONTROLLER' || lastError.code === 'CONNECTION_FAILED'
-        if (moved || lastError.code === 'CONNECTION_LOST' || lastError.code === 'REQUEST_TIMED_OUT') {
-          this.#deactivateRoute(active)
-        }
-        if (lastError.code === 'REQUEST_TIMED_OUT' && active.viaNodeId !== null) this.#relay.discard(active)
-        if (!moved || !lastError.definite) throw lastError
+        const { code } = lastError
+        const hasControllerMoved = code === 'NOT_CONTROLLER' || code === 'CONNECTION_FAILED'
+        const isUnanswered = code === 'CONNECTION_LOST' || code === 'REQUEST_TIMED_OUT'
+        if (hasControllerMoved || isUnanswered) this.#deactivateRoute(active)
+        if (code === 'REQUEST_TIMED_OUT' && active.viaNodeId !== null) this.#relay.discard(active)
+        const mayRetry = hasControllerMoved && lastError.definite
+        if (!mayRetry) throw lastError
         await this.#sleeper.sleep(DISCOVERY_PAUSE_MS)
       }
     }
@@ -231,11 +233,12 @@ export class ControllerChannel {
     this.#activeRoute = route
     this.#removeCloseListener()
     this.#removeCloseListener = connection.onClose(() => this.#deactivateRoute(route))
-    for (const [abort, { route: old, endsWithController }] of [...this.#routeByAbortCallback])
-      if (old.controllerId !== controllerId) {
-        if (endsWithController) abort(`Node ${controllerId} has become the controller`)
-      } else if (viaNodeId !== null && old.connection !== connection)
-        abort(`The link to controller ${controllerId} is silent`)
+    for (const [abort, { route: old, endsWithController }] of [...this.#routeByAbortCallback]) {
+      const isSameController = old.controllerId === controllerId
+      const isNewRelay = viaNodeId !== null && old.connection !== connection
+      if (!isSameController && endsWithController) abort(`Node ${controllerId} has become the controller`)
+      if (isSameController && isNewRelay) abort(`The link to controller ${controllerId} is silent`)
+    }
     return route
   }
 

@@ -146,6 +146,7 @@ export class LeaseKeeper {
     this.#peerMetadata = { metadataOffset: body.metadataOffset, leaderships }
   }
 
+  /** @param topics empty for the metadata offset alone, and null for all topics */
   #requestMetadata(
     peerId: NodeId,
     topics: [] | null,

@@ -35,10 +35,7 @@ export class PeerProber {
     this.#loop.wake()
   }
 
-  /**
-   * One run of the loop. It probes the other unfenced brokers, and asks for another run while one is unreachable. `NEVER` means that the loop then waits
-   * to be woken.
-   */
+  /** One run of the loop. It returns `NEVER` as the delay until the next, and wakes the loop itself while a broker is unreachable. */
   async #probeAll(): Promise<number> {
     const peers = [...this.#context.image().brokers.values()]
       .filter(
@@ -63,7 +60,8 @@ export class PeerProber {
   }
 
   #recordReachability(nodeId: NodeId, isReachable: boolean): void {
-    if (isReachable === !this.#unreachablePeers.has(nodeId) || this.#context.tasks.isStopped) return
+    const wasReachable = !this.#unreachablePeers.has(nodeId)
+    if (isReachable === wasReachable || this.#context.tasks.isStopped) return
     const { environment, settings, heartbeatNow } = this.#context
     if (isReachable) {
       this.#unreachablePeers.delete(nodeId)
