@@ -2,7 +2,7 @@
 // one partition. A shard is the state of one such partition, in memory at its leader.
 //
 // This file keeps one shard for each partition of a coordinator's topic that this broker leads, and routes keys to them. A shard lives for
-// one leader epoch; the next epoch gets a new shard, loaded from the log.
+// one leader epoch; the next epoch gets a new shard, loaded from the log. `CoordinatorFinder` tells clients which broker has a key.
 //
 // Each shard has a *loader*, which replays the partition into the shard and owns its background tasks. A leader is *cut off* when its lease
 // has expired, so that it may have been replaced without its knowledge. Its shard then serves no request.

@@ -160,9 +160,9 @@ export class ShardWriter<R> {
    * @throws VltavaError NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE; the records may still be committed later
    */
   whenStored(key: WriteKey | null): Promise<void> {
-    const round =
+    const lastWrite =
       key === null ? (this.#pendingWrite ?? this.#inFlightWrites.at(-1)) : this.#lastWriteByKey.get(key)
-    return round?.stored.promise ?? Promise.resolve()
+    return lastWrite?.stored.promise ?? Promise.resolve()
   }
 
   /** Like `whenStored`, but without a timeout. Resolves to false if the leadership ends first. */
@@ -218,6 +218,7 @@ export class ShardWriter<R> {
     return write
   }
 
+  /** Appends the pending write at once if none is in flight, and otherwise from `#overlapAtMs` on. */
   #appendWhenDue(): void {
     const inFlightCount = this.#inFlightWrites.length
     if (this.#pendingWrite === null || this.#overlapAtMs === null || inFlightCount >= WRITES_IN_FLIGHT_MAX)

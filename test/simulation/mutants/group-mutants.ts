@@ -31,8 +31,8 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     item: 'TXN-15',
     edit: {
       file: 'src/broker/coordinator-runtime/shard-writer.ts',
-      text: 'round?.stored.promise ?? Promise.resolve()',
-      replacement: 'Promise.resolve(round).then(() => {})',
+      text: 'lastWrite?.stored.promise ?? Promise.resolve()',
+      replacement: 'Promise.resolve(lastWrite).then(() => {})',
     },
     killer: { kind: 'simulation', expected: /TXN-15|ONE-OWNER/ },
   },
