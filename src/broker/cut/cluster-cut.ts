@@ -1,8 +1,9 @@
-// Takes one consistent cut through all partitions, for a backup or a standby (docs/adr/0063-a-backup-is-one-cut.md):
+// Takes a *cut*: one end offset for each partition, chosen so that no transaction is split. A backup ends at a cut, and so does the state
+// that a standby (a node for disaster recovery) can restore. The steps are (docs/adr/0063-a-backup-is-one-cut.md):
 //
 // 1. Every transaction coordinator starts a hold: it sends no new commit or abort markers, and finishes those in flight.
-// 2. The leaders of `__consumer_offsets` report their high watermarks, then those of the timers' topic, and then all others. So no
-// committed offset is ahead of its data.
+// 2. The leaders of `__consumer_offsets` report their high watermarks, then those of the topic of timers (delayed records), and then all
+//    others. So no committed offset is ahead of its data.
 // 3. The coordinators end their holds, and confirm that the holds had not expired. A hold has a time limit, called its lease.
 // 4. The quorum confirms that no leader was deposed, and that no partition was missed.
 //

@@ -1,6 +1,6 @@
-// Serves the requests of the broker that takes a cut, for a backup or a standby. That broker first has every transaction coordinator *hold*
-// the markers of new commits and aborts. It then asks the leaders where their partitions end, and releases the holds. So no transaction has
-// its marker below the cut in one partition and above it in another.
+// Serves the requests of the broker that takes a *cut*: one end offset for each partition, for a backup or a disaster recovery. That broker
+// first has every transaction coordinator *hold* the markers of new commits and aborts. It then asks the leaders where their partitions
+// end, and releases the holds. So no transaction has its marker below the cut in one partition and above it in another.
 //
 // A hold ends by itself when its lease expires. `wasHeld` tells the caller whether the hold lasted until its release.
 
