@@ -1,5 +1,5 @@
-// An erasure is complete only when the copies that Vltava has made of the key's records are gone too (ADR 117). The leader of the erased
-// partition asks every broker to run the checks in this file on its own disk.
+// An erasure removes all records of one key that precede its *marker*, a special tombstone. It is complete only when the copies that Vltava
+// has made of them are gone too (ADR 117). The leader of the erased partition asks every broker to run these checks on its own disk.
 //
 // Copies can be dead letters ("letters") and their replays in retry topics, job results that are stored by key, timers, and the error
 // messages of failed jobs in the state of a queue. A holder is a partition that has or had such copies. A stray file is one outside the
@@ -70,13 +70,13 @@ export class CopyCheck {
       copies.push({ topic, reason: isChecked ? 'scheduled' : 'unreachable', path: null })
     const holders = [...letters.holders, ...results.holders]
     for (const holder of copies.length === 0 ? holders : []) {
-      const path = await this.#findStrayFile(holder, true)
+      const path = await this.#findStrayFile(holder, { isReplica: true })
       if (path !== null) copies.push({ topic: holder.topic, reason: 'other-file', path })
     }
     const { replicas } = this.#context.letters
     const { former } = replicas
     for (const replica of copies.length === 0 ? former : []) {
-      const path = await this.#findStrayFile(replica, false)
+      const path = await this.#findStrayFile(replica, { isReplica: false })
       if (path !== null) copies.push({ topic: replica.topic, reason: 'other-file', path })
     }
     if (copies.length === 0 && holders.length + former.length > 0) {
@@ -128,7 +128,7 @@ export class CopyCheck {
       const hosted = registry.find(partitionKey(topicId, partition))
       if (isReplica && (hosted === null || (await this.#awaitsCompaction(hosted, untilMs))))
         isScheduled = true
-      const path = isScheduled ? null : await this.#findStrayFile({ topicId, partition }, isReplica)
+      const path = isScheduled ? null : await this.#findStrayFile({ topicId, partition }, { isReplica })
       if (path !== null) return { topic: name, reason: 'other-file', path }
     }
     return isScheduled ? { topic: name, reason: 'scheduled', path: null } : null
@@ -180,7 +180,10 @@ export class CopyCheck {
     return { copies: [], untilMs }
   }
 
-  #findStrayFile({ topicId, partition }: TopicPartition, isReplica: boolean): Promise<string | null> {
+  #findStrayFile(
+    { topicId, partition }: TopicPartition,
+    { isReplica }: { readonly isReplica: boolean },
+  ): Promise<string | null> {
     const offset = Number.POSITIVE_INFINITY
     return findStrayCopy(this.#context.directory, { topicId, partition, offset, isReplica })
   }

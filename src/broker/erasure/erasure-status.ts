@@ -3,7 +3,7 @@
 // counts as pending.
 //
 // A copy is a dead letter, a replay, a job result or a timer of the key, or the error text of one of its jobs in the state of a queue.
-// "Marker" means the erasure marker throughout.
+// A marker is the special tombstone that an erasure appends. The log cleaner later *applies* it, which removes the key's earlier records.
 
 import { AssertionError } from '../../base/assert.ts'
 import {
@@ -185,11 +185,11 @@ class ErasureStatus {
     })
     if (isPending) return found.filter(({ reason }) => reason !== 'unreachable')
     if (found.length > 0) return found
-    const after = (timeMs: number): number => (Math.ceil(timeMs / CLOCK_SKEW_MS) + 1) * CLOCK_SKEW_MS
+    const withSkew = (timeMs: number): number => (Math.ceil(timeMs / CLOCK_SKEW_MS) + 1) * CLOCK_SKEW_MS
     const request = {
-      timersUntilMs: after(erasure.erasedAtMs),
+      timersUntilMs: withSkew(erasure.erasedAtMs),
       errorsUntilMs:
-        removalTimesMs.length === 0 ? null : after(Math.max(erasure.erasedAtMs, ...removalTimesMs)),
+        removalTimesMs.length === 0 ? null : withSkew(Math.max(erasure.erasedAtMs, ...removalTimesMs)),
     }
     return await checkBrokers(brokerIds, async (brokerId) =>
       brokerId === nodeId

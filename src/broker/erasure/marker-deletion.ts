@@ -1,5 +1,6 @@
 // Holds back a deletion that would take erasure markers with it, until the copies of the erased records are gone. The brokers that hold dead
 // letters and job results learn of an erasure only from its marker, so without the marker those copies would stay for good (ADR 117).
+// A marker is the special tombstone that erases all earlier records of its key.
 
 import { forEachConcurrently } from '../../base/async/concurrency.ts'
 import { type ClusterImage, isBrokerUnfenced, type TopicImage } from '../../core/metadata/cluster-image.ts'
@@ -114,6 +115,7 @@ async function findMarkers(
   return result
 }
 
+/** Polls until the topic is known to have no markers, or no broker needs them any more. At the deadline it throws the obstacle. */
 async function whenCopiesAreGone(
   context: HostingContext,
   topicId: TopicId,
@@ -157,7 +159,10 @@ function findOfflinePartition({ partitions }: TopicImage): string | null {
   return `Partition ${offline.partition} has no leader, so its erasures are unknown. Start its brokers. If their disks are lost, start them on empty ones, elect a leader, and erase the keys of that partition again.`
 }
 
-/** Any other topic can hold copies, and the running replicas keep no trace of those that they have removed. So nobody can answer for it. */
+/**
+ * Names a broker that is down and may have copies; null if there is none. Any other topic can hold copies, and a standby replicates all
+ * topics. The running replicas cannot answer for such a broker, because they keep no trace of the copies that they have removed.
+ */
 function findAbsentHolder(
   { brokers, topics }: ClusterImage,
   topicId: TopicId,
