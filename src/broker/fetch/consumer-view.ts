@@ -81,6 +81,7 @@ export function toConsumerView(
   return [bytes]
 }
 
+/** Lists the batches of the view. Adjacent hidden batches become one, and one at the end is merged into the batch before it. */
 function planView(
   read: Pick<ReadResult, 'batches' | 'aborted'>,
   hiddenUntil: Offset | undefined,
@@ -96,7 +97,8 @@ function planView(
         leaderEpoch: leaderEpochOf(part, at),
       }
       const previous = view.at(-1)
-      if (batch.stored !== null || previous?.stored !== null || !tryExtend(previous, batch)) view.push(batch)
+      const isMerged = batch.stored === null && previous?.stored === null && tryExtend(previous, batch)
+      if (!isMerged) view.push(batch)
     }
   const last = view.at(-1)
   if (last !== undefined && hiddenUntil !== undefined) tryExtend(last, { ...last, nextOffset: hiddenUntil })

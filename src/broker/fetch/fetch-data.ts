@@ -1,5 +1,8 @@
 // What the steps of a fetch pass to each other: the request in the form that both protocols and both kinds of fetchers share, the result of
 // reading one partition, and the response.
+//
+// A distant fetcher would wait a round trip for new records. So its request can grant a *window*: a number of bytes that the broker may
+// send before the next request. The broker uses it for *pushes*, which are further responses to the same request.
 
 import { totalBytes } from '../../base/bytes.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
@@ -27,19 +30,21 @@ export interface FetchRequest {
   readonly reportsAllPartitions?: boolean
   /** Whether a session reports a new log start offset of an otherwise idle partition. Default false. */
   readonly reportsLogStartMoves?: boolean
-  /** The bytes that the broker may push, as further responses, until the next request. Default 0, which allows no pushes. */
+  /** The size of the window. Default 0, which allows no pushes. */
   readonly windowBytes?: number | undefined
   /** With a window: how many earlier fetches of the session still await their response. The broker measures the round trip by it. */
   readonly fetchesInFlight?: number | undefined
-  /** For how long a follower held the request back while the last window stood. */
+  /** For how long a follower delayed this request after a response with `windowStands`. That time is no part of the round trip. */
   readonly heldMs?: number | undefined
 }
 
 export interface FetchResult {
   readonly body: {
     readonly sessionId: number | null
+    /** In a session, the topic and partition of each entry of `partitions`. Without one it is empty, and they are in request order. */
     readonly about: readonly TopicPartition[]
     readonly partitions: readonly PartitionResponse[]
+    /** Promises a follower pushes for STANDING_WINDOW_MS, so that it may delay its next request for that long. */
     readonly windowStands?: boolean
   }
   readonly payload: readonly Uint8Array[]
@@ -62,7 +67,7 @@ export interface PartitionData extends ReadResult, ErrorOrDivergence {
   readonly compactedBelow: Offset
   /** Compaction may have removed tombstones and markers below this offset. Set only for a follower that fetches below it. */
   readonly removedBelow?: Offset
-  /** Set for a follower that may lack some of the log's arrival marks. */
+  /** Set for a follower that may lack some of the log's arrival marks, which tell retention when the records reached the leader. */
   readonly needsArrivals?: true
   /** Set if the response must include the partition even without records or new bounds. */
   readonly hasNews?: true
@@ -70,10 +75,7 @@ export interface PartitionData extends ReadResult, ErrorOrDivergence {
   readonly mustCompleteNow: boolean
   /** The size of the batches in the log, if `batches` is a smaller view of them. It counts for `minBytes` and `maxBytes`. */
   readonly storedBytes?: number
-  /**
-   * Set if the fetch session has moved on to this offset, after the batches. The broker may then *push* the records from there, which means
-   * that it sends further responses without a new request.
-   */
+  /** Set if the fetch session has moved on to this offset, after the batches. The next push begins there. */
   readonly continuesAt?: Offset
 }
 

@@ -1,4 +1,4 @@
-// The way of a fetch, for consumers and followers, in both protocols. A request arrives from native-handlers.ts or Kafka's listener at
+// The path of a fetch, for consumers and followers, in both protocols. A request arrives from native-handlers.ts or Kafka's listener at
 // consumer-fetch.ts or follower-fetch.ts. Each of those is the `FetchStrategy` of its kind of fetcher, and passes the request to
 // `FetchHandler.handle`. This file then runs the steps, and its methods are in their order:
 //
@@ -215,6 +215,10 @@ class FetchOperation<Request extends FetchRequest, Position extends ReadPosition
     return this.#readWhenMemoryIsFree(timeoutMs)
   }
 
+  /**
+   * Reads each partition once, under two limits. `bytesLeft` is the rest of the request's `maxBytes`. The reservation limits the memory
+   * that the batches retain: `cacheBytes` for the reads that completed at once, and the estimate `fileBytes` for those in flight.
+   */
   #readPartitions(): ReadAttempt<Position> | Promise<ReadAttempt<Position>> {
     const { budget, strategy } = this.#handler
     const { request, connection, partitions, session } = this.#call
@@ -283,7 +287,7 @@ class FetchOperation<Request extends FetchRequest, Position extends ReadPosition
       if (!partition.isActive) continue
       const { position } = partition
       // Records, an error or a divergence always go into the response. Any other partition goes in only if it has news, such as a new high
-      // watermark or arrival mark, or has had no response since a request last listed it.
+      // watermark, or has had no response since a request last listed it.
       if (needsNewFetchOffset(result)) {
         isSatisfied ||= result.mustCompleteNow
         hasUnreadRecords ||= result.batchesBytes > 0 && strategy.hasMore(position, result)
@@ -441,6 +445,7 @@ class FetchOperation<Request extends FetchRequest, Position extends ReadPosition
     const leftBytes = windowBytes - totalBytes(result.payload)
     // With a backlog, the time between requests reflects bandwidth and not distance. Pushes would only queue up in front of heartbeats.
     if (!mayPush || leftBytes <= 0 || attempt.hasUnreadRecords) return result
+    // A window *stands* if it stays open for longer, so that a follower can delay its next request.
     const stands = session.window.shouldStand
     return {
       ...result,

@@ -471,6 +471,7 @@ export class FetchWindow {
   readonly #clock: Clock
   readonly #standingMs: number
   readonly #pacing = new PushPacing()
+  /** The pause between two pushes. */
   #gap: InterruptibleSleep | null = null
   /** The number of the request whose window is open. Incrementing it ends that window. */
   #latestRequest = 0
@@ -486,7 +487,7 @@ export class FetchWindow {
     return this.#pacing.isUseful
   }
 
-  /** Whether a window that opens now should stay open for `standingMs`. */
+  /** Whether a window that opens now should *stand*: stay open for `standingMs` longer, so that the fetcher needs fewer requests. */
   get shouldStand(): boolean {
     return this.#pacing.savesRequests(this.#standingMs, this.#clock.monotonicMs())
   }

@@ -4,6 +4,9 @@
 // A fetch does two things. Its offsets tell the leader how much the follower has stored, which may commit records (`addPartitions`). Its
 // response brings the next batches (`read`), up to the log end and not only to the high watermark. A distant follower grants a *window*: a
 // number of bytes that the leader may push in further responses before the next fetch.
+//
+// Responses also carry the log's *arrival marks*: the offsets at which it ended at certain times, which retention uses where timestamps
+// are wrong. Two kinds of followers never join the ISR: an *observer* replica, and a *standby* node, which copies every partition.
 
 import { untilNextTickMs } from '../../base/clock.ts'
 import { lacksRemoteEpochs } from '../../core/log/remote-part.ts'
@@ -144,7 +147,10 @@ export class FollowerFetch implements FetchStrategy<Request, FollowerPosition> {
     }
   }
 
-  /** Passes the follower's offsets to the leader role, which checks them and may move the high watermark. */
+  /**
+   * Passes the follower's offsets to the leader role, which checks them and may move the high watermark. `request.damaged` says that the
+   * follower's log is corrupt, has a gap, or is not verified yet, which keeps it out of the ISR.
+   */
   #reportOffsets(
     request: PartitionRequest,
     { connection, brokerEpoch, receivedAtMs }: Request,
@@ -339,7 +345,7 @@ function readResult(position: FollowerPosition, role: LeaderRole, read: ReadResu
   const lastMark = role.log.arrivals.marks.at(-1)
   if (lastMark !== undefined && (position.isFirstFetchInEpoch || lastMark.offset >= position.fetchOffset))
     data = { ...data, needsArrivals: true }
-  // The retention check makes marks without records. They must not wait for any, or each new leader of an idle log would begin its age anew.
+  // Retention also adds marks to an idle log. They are sent at once, or each new leader would count the age of its records anew.
   if (hasUnsentArrivals(role, position.replicaId)) data = { ...data, needsArrivals: true, hasNews: true }
   // Compaction may have removed tombstones and transaction markers below `removedBelow`. A follower that fetches from there is told so,
   // because it must copy the log again if it still has records that needed them.

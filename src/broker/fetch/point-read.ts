@@ -1,5 +1,5 @@
-// Handles the `read` API, a *point read*: a single read of one partition, without a consumer. The request's `after` has the log positions
-// of the client's consistency token, such as those of its own writes. The read waits until this replica has committed them.
+// Handles the `read` API, a *point read*: a single read of one partition, without a consumer. The request's `after` is the client's
+// *consistency token*: log positions that it must see, such as those of its own writes. The read waits until they are committed here.
 // The response has one verdict for each position, and has records only if all verdicts are `met`. It has none either if a truncation has
 // removed the record before the start position; `divergence` then says where the logs last agreed. A read with `limit` 0 has no records.
 
@@ -203,7 +203,7 @@ function resolveStartOffset(
 
 /**
  * Reads across segments until it reaches `limit` records, `maxBytes` or `endOffset`. The bytes of transaction markers and aborted batches
- * count against `HIDDEN_SCAN_MAX_BYTES` instead.
+ * count against `HIDDEN_SCAN_MAX_BYTES` instead. The first read has at most 32 KiB, and each further one four times as much.
  */
 async function readBatches(
   replica: Replica,
@@ -226,10 +226,11 @@ async function readBatches(
   ) {
     range.requireSameLog()
     const maxBytes = Math.min(stepBytes, bytesLeft)
+    const asksForAllBytesLeft = maxBytes === bytesLeft
     // When reading the last N records, read at least one batch so that it is validated. A corrupt length field would otherwise
     // look like a batch that exceeds `maxBytes`, and no later page would expose it.
-    const verifies = range.from.type === 'last' && maxBytes === bytesLeft
-    const atLeastOneBatch = parts.length === 0 || verifies
+    const mustValidate = range.from.type === 'last' && asksForAllBytesLeft
+    const atLeastOneBatch = parts.length === 0 || mustValidate
     const read = await replica.read({
       offset,
       endOffset,
@@ -241,7 +242,7 @@ async function readBatches(
     const chunks = hasTransactionalBatch(read.batches) ? toConsumerView(read, { cpu }) : read.batches
     hiddenBytes += totalBytes(read.batches) - totalBytes(chunks)
     if (parts.length > 0 && totalBytes(chunks) > bytesLeft) break
-    if (chunks.length === 0 && maxBytes === bytesLeft) break
+    if (chunks.length === 0 && asksForAllBytesLeft) break
     // Empty batches before the first record are left out, or they could fill the page.
     if (parts.length === 0 && chunks.length > 0 && countRecords(chunks) === 0) {
       hiddenBytes += totalBytes(chunks)
@@ -252,7 +253,8 @@ async function readBatches(
     for (const chunk of chunks) {
       let end = 0
       for (; end < chunk.length && recordsLeft > 0; end += batchSizeOf(chunk, end)) {
-        recordsLeft -= Math.max(0, recordsCountOf(chunk, end) - (offset - baseOffsetOf(chunk, end)))
+        const offsetsBeforeStart = offset - baseOffsetOf(chunk, end)
+        recordsLeft -= Math.max(0, recordsCountOf(chunk, end) - offsetsBeforeStart)
         offset = nextOffsetOf(chunk, end)
       }
       if (end > 0) parts.push(chunk.subarray(0, end))
@@ -328,7 +330,8 @@ export function requireReadyReplica(partition: Partition, request: TokenRequest)
 
 /**
  * Returns the replica, or a string with the reason why it cannot serve the read yet. Throws if waiting would not help. A `from` of type
- * `place` is an explicit offset with its leader epoch.
+ * `place` is an explicit offset with its leader epoch. The checks are, in this order: the leader epoch, a follower's contact with its
+ * leader, the positions of the token, and the start position.
  */
 function checkReplicaReady(
   partition: Partition,

@@ -38,6 +38,7 @@ const SLOW_READER_CHECK_INTERVAL_MS = 1_000
 /** A client that timed out waiting for memory keeps its queue position if it fetches again within this time. */
 const QUEUE_POSITION_TTL_MS = 5_000
 
+/** The memory of one priority. Each connection that reads at this priority has an account in it. */
 interface PriorityMemoryPool {
   readonly priority: ReadPriority
   readonly reservedBytes: number
@@ -111,7 +112,8 @@ export class ResponseMemoryBudget {
     const account = this.#getOrCreateAccount(reader, priority)
     const { pool } = account
     const maxBytes = this.#nextResponseMaxBytes(account)
-    const isContended = maxBytes < wantedBytes && pool.holdingCount > Number(account.heldBytes > 0)
+    const otherHolders = pool.holdingCount - Number(account.heldBytes > 0)
+    const isContended = maxBytes < wantedBytes && otherHolders > 0
     return new ResponseMemoryReservation({
       maxBytes,
       freeBytes: this.#freeBytes(pool),
@@ -273,7 +275,9 @@ export class ResponseMemoryBudget {
     // Disconnecting slow readers helps only if unsent responses hold at least half of the memory.
     if (unsentBytes < (this.#freeBytes(pool) + pool.usedBytes) / 2) return
     for (const { connection, unsentResponses } of accounts) {
-      if (this.#readersShortOfMemory.size === Number(this.#readersShortOfMemory.has(connection))) continue
+      const othersShortOfMemory =
+        this.#readersShortOfMemory.size - Number(this.#readersShortOfMemory.has(connection))
+      if (othersShortOfMemory === 0) continue
       const slowReader = unsentResponses.disconnectIfSlow()
       if (slowReader === null) continue
       this.#disconnectCount++

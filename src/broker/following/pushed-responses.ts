@@ -4,6 +4,7 @@
 // until a request has listed it again.
 //
 // A request *lists* a partition when it sends the leader a fetch offset for it. The leader's fetch session remembers the other partitions.
+// Each request grants a *window*, the bytes that the leader may push until the next one. `StandingWindow` times that next request.
 
 import { WakeTimer } from '../../base/async/deadlines.ts'
 import type { Clock } from '../../base/clock.ts'

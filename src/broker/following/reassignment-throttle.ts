@@ -21,7 +21,7 @@ export class ReassignmentThrottle {
   readonly #context: BrokerContext
   readonly #bytesPerSecond: () => number | null
   /**
-   * Whether this broker is a standby that has had no point yet, and so is still making its first copy. All of its replicas are then
+   * Whether this broker is a standby (a node for disaster recovery) that is still making its first copy. All of its replicas are then
    * throttled. The leaders cannot know this, so only the follower's side has it.
    */
   readonly #isFirstCopy: (() => boolean) | undefined

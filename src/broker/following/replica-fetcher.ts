@@ -4,7 +4,8 @@
 //
 // Usually one fetch is in flight, and it waits at the leader until there are records. If a partition must be listed meanwhile, a second
 // fetch makes the leader respond to the first. An fsync is reported in a notification instead. A distant leader also *pushes* further
-// responses between two fetches, which ContinuedFetches applies in order. While it lets that window stand, no fetch is in flight.
+// responses between two fetches, which ContinuedFetches applies in order. Each fetch grants a *window* of bytes for them. The leader can
+// let the window *stand*, which means that it keeps pushing for a while, and no fetch needs to be in flight.
 
 import { AssertionError } from '../../base/assert.ts'
 import { CoalescedTask, queueMicrotask } from '../../base/async/microtask.ts'
@@ -193,11 +194,14 @@ export class ReplicaFetcher implements LeaderFetcher, LeaderLiveness {
     if (this.#isFetchDue()) this.#connectAndFetch().catch((error: unknown) => this.#failProcess(error))
   }
 
-  /** If no fetch is due but a partition is backing off, this sets a timer for the end of that backoff. */
+  /**
+   * A fetch is due if the leader needs a new one for the partitions of the session, or if a partition must be listed. If none is due but a
+   * partition is backing off, this sets a timer for the end of that backoff.
+   */
   #isFetchDue(): boolean {
     if (this.#sleeper.isStopped || this.#isConnecting || this.#fetchesInFlight.length >= 2) return false
-    const continuesSession = !this.#isLeaderServing || this.#mustRevokeDelay
-    if (continuesSession && this.#sessionReader.hasActivePartitions) return true
+    const leaderNeedsFetch = !this.#isLeaderServing || this.#mustRevokeDelay
+    if (leaderNeedsFetch && this.#sessionReader.hasActivePartitions) return true
     if (!this.#sessionReader.hasPartitionsToSend) return false
     if (this.#hasChangedPartitions()) return true
     this.#fetchAfterBackoff()
