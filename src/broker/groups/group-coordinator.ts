@@ -333,15 +333,16 @@ export class GroupCoordinator {
     read: (group: Group, catalog: TopicCatalog) => T,
   ): Promise<T> {
     const { clock } = this.context.environment
-    const partitions = requireStable ? requested : []
+    // null stands for all partitions.
+    const mustBeStable = requireStable ? requested : []
     // With `requireStable`, first confirm that this broker is still the coordinator. A deposed one would miss the offsets that transactions
     // have committed at its successor, and the consumer would process their input again.
-    if (partitions?.length !== 0 && this.context.registry.appliedImage.topicIds.has(TRANSACTIONS_TOPIC))
+    if (mustBeStable?.length !== 0 && this.context.registry.appliedImage.topicIds.has(TRANSACTIONS_TOPIC))
       await this.#shards.forKey(groupId).confirmLeadership()
     const deadlineMs = clock.monotonicMs() + STABLE_OFFSETS_WAIT_MS
     while (clock.monotonicMs() < deadlineMs) {
       const shard = this.#shards.forKey(groupId)
-      if (shard.find(groupId)?.offsets.findUnstable(partitions, this.#catalog) === undefined) break
+      if (shard.find(groupId)?.offsets.findUnstable(mustBeStable, this.#catalog) === undefined) break
       await shard.whenAnyOffsetStabilizes(Math.ceil(deadlineMs - clock.monotonicMs()))
     }
     await this.#offsetValidator.beforeFetch(groupId, requested, ignoresEpochs)

@@ -37,8 +37,8 @@ export class GroupReplay implements Replay {
   #restoredMembers: Map<string, Set<string>> | null = null
 
   /**
-   * @param restoredEpoch the first leader epoch after a restore from a backup, or after a forced recovery from a standby's point. Batches
-   * of earlier epochs come from that backup or point. With 0, no batch does.
+   * @param restoredEpoch the first leader epoch after a restore from a backup, or after a recovery on a standby node. Batches of
+   * earlier epochs come from the original cluster. With 0, no batch does.
    */
   constructor(restoredEpoch: LeaderEpoch = 0) {
     this.#restoredEpoch = restoredEpoch

@@ -76,7 +76,7 @@ export class GroupShard {
   readonly #context: GroupsContext
   readonly #loader: ShardLoader
   /**
-   * The first leader epoch after a restore from a backup, or after a forced recovery from a standby's point. It is 0 without either.
+   * The first leader epoch after a restore from a backup, or after a recovery on a standby node. It is 0 without either.
    * Members that were stored in earlier epochs belong to the original cluster, so `load` removes them.
    */
   readonly #restoredEpoch: LeaderEpoch
@@ -123,7 +123,7 @@ export class GroupShard {
     return this.#groups.get(groupId)
   }
 
-  /** Rebuilds the groups by replaying the partition. Members that come from a backup or from a standby's point are removed. */
+  /** Rebuilds the groups by replaying the partition. Members from before `#restoredEpoch` are removed. */
   load(): Promise<void> {
     const { environment } = this.#context
     const { partition, leaderEpoch } = this.role
@@ -259,7 +259,7 @@ export class GroupShard {
       for (const groupId of groups.keys()) this.applyNow(groupId, operation)
   }
 
-  /** Called when the leader's lease has expired. Ends the requests that wait for other members or for offsets. */
+  /** Called when this broker may have been replaced as the leader. Ends the requests that wait for other members or for offsets. */
   stepAside(): void {
     this.offsetWaiters.stop()
     this.#waitingRequests.rejectAll()
@@ -344,6 +344,7 @@ export class GroupShard {
       this.memberConnections.attach(groupId, memberId, connection)
   }
 
+  /** Applies the operation and its effects without waiting for replication. An unknown group starts out empty. */
   applyNow<T>(groupId: string, operation: Operation<T>): T {
     const ctx = this.#newContext(groupId)
     const group =

@@ -110,7 +110,10 @@ export class LagTrends {
    */
   async #measure(endsStep: boolean): Promise<void> {
     const { environment, lagMeter } = this.#context
-    const measure = async (positions: Positions, skipsAges: boolean): Promise<Lags> =>
+    const measure = async (
+      positions: Positions,
+      { skipsAges }: { readonly skipsAges: boolean },
+    ): Promise<Lags> =>
       positions.length === 0 ? [] : await lagMeter.measure({ relay: true, positions, skipsAges })
     const groups = this.#chooseGroups()
     const atMs = environment.clock.wallMs()
@@ -118,7 +121,10 @@ export class LagTrends {
     const inStep = step?.positions ?? []
     const stepKeys = new Set(inStep.map(keyOf))
     const others = groups.flatMap(({ offsets }) => offsets).filter((one) => !stepKeys.has(keyOf(one)))
-    const [stepLags, otherLags] = await Promise.all([measure(inStep, false), measure(others, true)])
+    const [stepLags, otherLags] = await Promise.all([
+      measure(inStep, { skipsAges: false }),
+      measure(others, { skipsAges: true }),
+    ])
     const lags = [...stepLags, ...otherLags]
     const lagsByKey = new Map([...inStep, ...others].map((one, i) => [keyOf(one), lags[i]]))
     this.#addSamples(groups, atMs, (key) => lagsByKey.get(key)?.highWatermark)
@@ -243,8 +249,9 @@ function probeGroup(
       const retryEnds = new Map<TopicName, number | null>()
       for (const [i, { topic }] of positions.entries()) {
         if (!retryTopics.has(topic)) continue
-        const [lag, end] = [lags[i], retryEnds.get(topic)]
-        retryEnds.set(topic, lag?.lag === 0 && end !== null ? (end ?? 0) + lag.highWatermark : null)
+        const [lag, sumSoFar] = [lags[i], retryEnds.get(topic)]
+        const isDrainedSoFar = lag?.lag === 0 && sumSoFar !== null
+        retryEnds.set(topic, isDrainedSoFar ? (sumSoFar ?? 0) + lag.highWatermark : null)
       }
       for (const topic of busyTopics) if (retryTopics.has(topic)) retryEnds.set(topic, null)
       return { ...sum(lags), retryEnds }

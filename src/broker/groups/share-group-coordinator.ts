@@ -153,7 +153,8 @@ export class ShareGroupCoordinator {
 
   /**
    * Stores a leader's state of a share partition. Under a concurrency or rate limit, each delivery needs a *permit* from this coordinator.
-   * So the write can also notify the leaders of other partitions that permits are available for them.
+   * So the write can also notify the leaders of other partitions that permits are available for them. With `isCheck`, the leader sends no
+   * state, and only asks for the policy and whether its state epoch is current.
    */
   async writeState(
     groupId: string,

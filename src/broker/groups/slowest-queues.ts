@@ -3,6 +3,7 @@
 // groups of one partition of `__consumer_offsets`.
 //
 // A request can also ask which of some offsets are unfinished, because a job's id can stay taken until every queue has finished the job.
+// `readTopicQueues` serves a simpler request, for the names of a topic's queues.
 import { groupBy } from '../../base/collections.ts'
 import type { Group } from '../../core/groups/group.ts'
 import { progressIn, type QueueProgress, slowerQueue, withWorkers } from '../../core/queues/queue-progress.ts'
