@@ -1,5 +1,6 @@
 // Serves `find-jobs`, which reports the state of jobs by id or by offset. An id leads to a timer if the job is still delayed, and otherwise
 // through the key index to a record. The queue's share partition then tells what became of that record.
+// A *job* is a record of a queue, and a *timer* is a record that waits in an internal topic until it is due.
 
 import { equalBytes } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'

@@ -1,8 +1,9 @@
-// Validates one item of an append request, searches the key index for it, and builds its result. An item is one batch with an id, at most
-// one key and at most one condition. A job that is delayed, or whose id can be reused, also has a send id: a random id that tells a retry
-// from another send. A condition is, for example, the version that the key must have. The broker recognizes an item that the client has
-// sent again by its id. `isIdGenerated` means that the client has made the id at random. `limits.keyPartition` is set if the topic has a
-// key index.
+// Validates one item of an append request, searches the key index for it, and builds its result. An *item* is one batch with an id, at most
+// one key and at most one condition, such as the *version* that the key must have: the position after its latest record. The broker
+// recognizes a repeated item by its id. `isIdGenerated` means that the client has made the id at random.
+//
+// A job (a record for a queue) that is delayed, or whose id can be reused, also has a *send id*: a random id that tells a retry from
+// another send.
 
 import { idHeaderOf, sendIdHeaderOf } from '../../core/keys/index-batches.ts'
 import { ANY_ERASURE, type KeyEntry, type KeyHash, sliceOf } from '../../core/keys/key-entry.ts'
@@ -53,7 +54,7 @@ export function validateItem(
 ): Uint8Array {
   const { key, condition, isIdGenerated } = request
   const { maxMessageBytes: maxBytes, cleanupCompacts, keyPartition } = role.limits
-  // Without a key index, a topic takes only an item with a generated id whose condition is the end offset of the partition.
+  // Without a key index (`keyPartition`), a topic takes only an item with a generated id whose condition is the log's end offset.
   if (!keyPartition && (condition !== 'end-offset' || !isIdGenerated)) {
     const feature = namesVersion(request)
       ? 'ifVersion'
@@ -146,9 +147,8 @@ interface SearchedItem {
 }
 
 /**
- * Searches the key index for what decides one item of an append. A
- * condition on the key's version needs the latest record of the key. Deduplication needs the original, which is an earlier record with the
- * same id.
+ * Searches the key index for what decides one item of an append. A condition on the key's version needs the latest record of the key.
+ * Deduplication needs the *original*, which is an earlier record with the same id.
  *
  * `advance` does most of the search, which needs files. `finish` covers the records that arrived meanwhile, from the index's tail in
  * memory. It is synchronous, so that nothing comes between it and the append (KEY-02).
@@ -164,8 +164,9 @@ export class ItemSearch {
   readonly scope: number
   readonly #source: IndexedReplica
   readonly #request: ItemRequest
+  /** null unless the item has a condition on its key's version. */
   readonly #keyHash: KeyHash | null
-  /** null unless the item is an erasure marker. */
+  /** null unless the item is an erasure marker, the tombstone that erases the earlier records of its key. */
   readonly #erasedKeyHash: KeyHash | null
   readonly #idHash: KeyHash
   readonly #sendId: Uint8Array | null

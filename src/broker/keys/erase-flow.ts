@@ -1,7 +1,11 @@
-// Handles the `erase-keys` API (ADR 100). It ends the delayed records of the keys, and appends an erasure marker for each key through
-// `handleAppend`. The response then waits for further steps, each of which reports the committed erasures as `unknown` if it fails, so that
-// the client repeats them: the delivered jobs of the keys are cancelled, and the markers must reach the observers and standbys, and the
-// points of the standbys.
+// The steps of the `erase-keys` API (ADR 100), in the order in which keys-feature.ts runs them:
+//
+// 1. End the delayed records of the keys, and append a *marker* for each key: a tombstone that erases its earlier records.
+// 2. Cancel the jobs of the keys that queues have delivered.
+// 3. Wait until the markers have reached the *observers* (asynchronous replicas) and *standbys* (nodes for disaster recovery).
+// 4. Wait until they are in each standby's *point*, the consistent state to which a recovery goes back.
+//
+// If one of steps 2 to 4 fails, it reports the committed erasures as `unknown`, so that the client repeats them.
 
 import { settledWithin } from '../../base/async/waiting.ts'
 import { concatBytes } from '../../base/bytes.ts'

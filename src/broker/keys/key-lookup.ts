@@ -1,7 +1,7 @@
 // Turns the entries of a key index into records that count: those that are still in the log, and were not aborted.
 //
-// An entry maps the hash of a record's key, or of the id with which it was appended, to the record's offset. An erasure marker has further
-// entries: one under its key's `erasureHash`, and one under `ANY_ERASURE`.
+// An entry maps the hash of a record's key, or of the id with which it was appended, to the record's offset. An erasure marker (the
+// tombstone that erases a key's earlier records) has two further entries: under its key's `erasureHash`, and under `ANY_ERASURE`.
 import { equalNullableBytes } from '../../base/bytes.ts'
 import {
   ANY_ERASURE,

@@ -77,15 +77,15 @@ export function keysFeature(
       }))
       router.handle(eraseKeys, perPartition(ACTIONS.deleteRecords, { items: [] }), async ({ body }) => {
         const deadlineMs = environment.clock.monotonicMs() + body.timeoutMs
-        // The jobs of an erased key are cancelled first, so that they do not wait for the object store.
+        // erase-flow.ts describes the steps. The jobs are cancelled before `journal`, so that they do not wait for the object store.
         const erased = await whenJobsAreCancelled(
           context,
           body,
           await handleErase(context, timerErasure, body),
         )
         const journaled = await journal(body, erased)
-        const copied = await whenReadersHaveMarkers(context, body, journaled, deadlineMs)
-        return { body: await whenPointsHaveMarkers(context, copied, deadlineMs) }
+        const replicated = await whenReadersHaveMarkers(context, body, journaled, deadlineMs)
+        return { body: await whenPointsHaveMarkers(context, replicated, deadlineMs) }
       })
       router.handle(
         findErasures,

@@ -1,4 +1,5 @@
 // Ends the timers of a key before its erasure marker is appended, so that whatever they have published lies before the marker.
+// A *timer* is a delayed record that waits in the timer topic. The *marker* is the tombstone that erases the key's earlier records.
 //
 // It takes two rounds if the key has timers. The first only learns how far each partition of the timer topic reaches, and the second
 // ends the timers below that offset. In between, this leader checks that the erasure is no duplicate. So a request that arrives late,
