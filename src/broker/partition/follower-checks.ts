@@ -48,14 +48,14 @@ interface FollowerLiveness extends FollowerDisk {
 export class FollowerLivenessTracker implements FollowerHealth {
   readonly #settings: BrokerSettings
   readonly #prober: PeerProber
-  readonly #onFollowerSidelined: () => void
+  readonly #onNewDiskFault: () => void
   readonly #livenessByFollower = new Map<NodeId, FollowerLiveness>()
   readonly #time: RunningTime
 
-  constructor({ environment, settings }: BrokerContext, prober: PeerProber, onFollowerSidelined: () => void) {
+  constructor({ environment, settings }: BrokerContext, prober: PeerProber, onNewDiskFault: () => void) {
     this.#settings = settings
     this.#prober = prober
-    this.#onFollowerSidelined = onFollowerSidelined
+    this.#onNewDiskFault = onNewDiskFault
     this.#time = new RunningTime(environment.clock)
   }
 
@@ -67,9 +67,9 @@ export class FollowerLivenessTracker implements FollowerHealth {
   }
 
   recordHeardFrom(replicaId: NodeId, { diskFull, diskFault }: FollowerDisk): void {
-    const isNews = diskFault !== undefined && diskFault !== this.diskFault(replicaId)
+    const isNewFault = diskFault !== undefined && diskFault !== this.diskFault(replicaId)
     this.#livenessByFollower.set(replicaId, { lastHeardAtMs: this.#time.nowMs, diskFull, diskFault })
-    if (isNews) this.#onFollowerSidelined()
+    if (isNewFault) this.#onNewDiskFault()
   }
 
   /** Call it several times a second, after pending socket input has been read. */
@@ -154,8 +154,9 @@ export class LagCheck {
   }
 
   #check(): void {
-    // The followers may have paused together with this process, so they get until the next check to catch up.
-    this.#hasSkippedCheck = this.#time.tick() && !this.#hasSkippedCheck
+    // The followers may have paused together with this process, so one check is skipped, but never two in a row.
+    const hasProcessPaused = this.#time.tick()
+    this.#hasSkippedCheck = hasProcessPaused && !this.#hasSkippedCheck
     this.#onBeforeCheck()
     if (!this.#hasSkippedCheck) this.#tickPartitions(this.#checkCount++ % CHECKS_PER_FULL_CHECK === 0)
     const delayMs = untilNextTickMs(this.#clock.monotonicMs(), RUNNING_TIME_TICK_MS)

@@ -2,6 +2,9 @@
 // role each response (`LogOperations`). The role lets its state machine (PartitionFollower) decide what the response means. Usually it then
 // appends the batches, and the next fetch reports the new log end to the leader. After a failure it backs off. Every change that removes
 // records is left to FollowerLogChanges.
+//
+// A *standby* is a node that copies every partition for disaster recovery, and its *point* is the last consistent state on its disk. A
+// *forced recovery* rebuilds a cluster that has lost its controller quorum, and may give up committed records.
 
 import { AssertionError } from '../../base/assert.ts'
 import type { ArrivalMark } from '../../core/log/retention.ts'
@@ -182,6 +185,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
     return this.stateMachine.flushed(Math.min(flushedOffset, this.stateMachine.logEndOffset))
   }
 
+  /** Arrival marks tell retention when the records reached the leader. */
   onLeaderArrivals(marks: readonly ArrivalMark[]): void {
     if (!this.replica.hasEnded) this.log.arrivals.copyFromLeader(marks)
   }

@@ -1,6 +1,6 @@
 // Counts and skips the *hidden* offsets, which carry no record for a consumer: transaction markers, and records that were aborted,
 // compacted away or erased. No index has their number, so the batches are read where such gaps may be, within a budget. Offsets that were
-// not read count as records.
+// not read count as records. `scanHiddenOffsets` counts them in a range, and `walkRecords` moves by a number of records.
 
 import { totalBytes } from '../../base/bytes.ts'
 import { AbortedBatches } from '../../core/log/aborted-transactions.ts'
@@ -76,7 +76,8 @@ export async function scanHiddenOffsets(replica: Replica, scan: HiddenScan): Pro
   let offset = fromOffset
   const mayHaveErased = (): boolean => scan.countsErased === true && mayHaveErasedFrom(replica, offset)
   while (offset < endOffset && (mayHideOffsetsFrom(replica, offset) || mayHaveErased())) {
-    if (found.readBytes >= (offset > found.runEndOffset ? maxBytesWithRecord : scan.maxBytes)) break
+    const hasMetRecord = offset > found.runEndOffset
+    if (found.readBytes >= (hasMetRecord ? maxBytesWithRecord : scan.maxBytes)) break
     // The next role may have truncated the log below this one's bounds.
     if (replica.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
     const maxBytes = offset === fromOffset ? FIRST_READ_BYTES : HIDDEN_READ_MAX_BYTES
@@ -180,6 +181,7 @@ class Walker {
    */
   async backward(): Promise<Walked> {
     const { fromOffset, untilOffset, count } = this.#walk
+    // `records` were counted from `endOffset` to `fromOffset`. The next range has the `span` offsets before `endOffset`.
     let [endOffset, records, span] = [fromOffset, 0, 1]
     for (;;) {
       const lowest = Math.max(untilOffset, this.#replica.log.logStartOffset)
@@ -190,6 +192,7 @@ class Walker {
       const limit = span > missing ? missing + SURPLUS_RECORDS_MAX : Number.POSITIVE_INFINITY
       const range = await this.forward(Math.max(lowest, endOffset - span), endOffset, limit, lowest)
       if (!range.isComplete) return { offset: endOffset, records, isComplete: false }
+      // A range with far too many records is tried again shorter, and one with too few is added. Otherwise the result lies within it.
       if (range.records === limit) span = missing
       else if (range.records < missing) {
         endOffset = range.startOffset

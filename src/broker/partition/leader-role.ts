@@ -1,6 +1,7 @@
 // The leader of a partition, for one leader epoch. It validates and appends produced batches. It reports each event, such as an append,
 // an fsync or a follower's fetch, to its state machine (PartitionLeader). `apply` then carries out the result: it completes the produce
 // requests that are now committed, wakes waiting fetches, and sends ISR changes to the controller.
+// Two kinds of followers never join the ISR: an *observer* replica, and a *standby* node, which copies every partition.
 
 import type { Clock } from '../../base/clock.ts'
 import { endOffsetAtRecovery } from '../../core/log/epoch-history.ts'
@@ -49,7 +50,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   readonly truncations = 0
   readonly pendingAcks = new PendingAcks()
   readonly pendingDeletions: PendingDeletions
-  /** The arrival marks that each follower was last sent. Each change creates a new array, so `===` detects it. */
+  /** The records' arrival times, for retention, as each follower was last sent them. A change creates a new array, so `===` detects it. */
   readonly sentArrivals = new Map<NodeId, readonly ArrivalMark[]>()
   /** The acks=1 requests that wait for the leader's fsync. Created lazily, because most partitions never have one. */
   #pendingFlushes: PendingAcks | null = null
@@ -261,7 +262,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     this.#pendingFlushes?.release(endOffset)
   }
 
-  /** Reports a follower's fetch to the core, together with where this log starts and where its part in the object store ends. */
+  /** Reports a follower's fetch to the state machine, together with where this log starts and where its part in the object store ends. */
   followerFetched(fetch: FollowerFetchEvent): FollowerFetchResult {
     const { remoteRange, firstReadableOffset } = this.log
     const objectsEndOffset =
@@ -360,7 +361,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     )
   }
 
-  /** The observers and standbys that are alive, but lack records below `endOffset`. They serve consumers although no commit waits for them. */
+  /** The live observers and standbys that lack records below `endOffset`. They serve consumers although no commit waits for them. */
   observersBehind(endOffset: Offset): readonly NodeId[] {
     const { followerLiveness } = this.#context
     return [...this.stateMachine.describeReplicas(), ...this.stateMachine.standbys.all]

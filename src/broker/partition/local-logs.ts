@@ -1,8 +1,8 @@
 // Opens and deletes the logs in a broker's data directory, and tracks which exist and which are offline. `PartitionRegistry` decides when,
 // and never runs two operations on one partition at once.
 //
-// A log that may have the last copy of some records is not deleted but *set aside*: its directory is kept for the operator. On a standby,
-// `pointGuard` is told before a log loses records that the standby's point needs.
+// A log that may have the last copy of some records is not deleted but *set aside*: its directory is kept for the operator. On a standby
+// (a node for disaster recovery), `pointGuard` is told before a log loses records of the *point*, the state that a recovery would restore.
 
 import { messageWithCauses } from '../../base/errors.ts'
 import { rangeInPlace } from '../../core/log/remote-part.ts'

@@ -138,7 +138,10 @@ export class Partition implements TopicPartition, RoleHost {
     return (this.follower?.logChanges ?? this.log).hasGap
   }
 
-  /** The high watermark, but on a standby no further than its point, whose records compaction must keep. */
+  /**
+   * The high watermark, but on a standby (a node for disaster recovery) no further than its *point*. That is the consistent state to which
+   * a recovery would go back, so compaction must keep its records.
+   */
   get compactableBelow(): Offset {
     return compactableBelow(this.highWatermark, this.#context.pointGuard.limitsOf(this.key))
   }
@@ -162,7 +165,10 @@ export class Partition implements TopicPartition, RoleHost {
     return this.#role.replica
   }
 
-  /** A restore repeats erasures by markers after the backup's records, so a follower serves none of those until it has them all. */
+  /**
+   * A restore erases keys again by appending erasure markers after the backup's records. So a follower serves none of those records while
+   * it is still copying them.
+   */
   #mayLackRestoredMarkers({ stateMachine }: FollowerRole): boolean {
     const { source, range, restoredEpoch } = this.#remote?.remoteLog ?? {}
     if (restoredEpoch === undefined || this.keyIndex === null) return false

@@ -1,4 +1,4 @@
-// The single path by which a broker reads record batches from a log: for consumers, followers, point reads and repairs. A read never waits
+// Reads record batches from a replica, on its disk or in the object store, for consumers, followers and repairs. A read never waits
 // for new records, so it has no deadline. Waiting is up to the request, which may span many partitions.
 //
 // Consumers read from a `ReadableReplica`, which is the partition's `LeaderRole` or a `ReadableFollower`.
@@ -455,7 +455,7 @@ export class ReadableFollower implements ReadableReplica {
   }
 }
 
-/** Consumers may read from ISR members, and from observers and standbys, which they expect to lag. */
+/** Consumers may read from ISR members, and from the asynchronous replicas (observers and standbys), which they expect to lag. */
 function servesConsumers({ image, brokers }: PartitionTargetState, nodeId: NodeId): boolean {
   return (
     image.isr.includes(nodeId) || image.observers.includes(nodeId) || brokers.get(nodeId)?.isStandby === true

@@ -169,8 +169,8 @@ export async function findMaxTimestamp(
     : -1
   let newest: TimestampAndOffset | null = null
   for (let lowMs = 0, highMs = Number.MAX_SAFE_INTEGER; lowMs <= highMs; ) {
-    const isFirst = lowMs <= remoteMaxMs && remoteMaxMs <= highMs
-    const timestampMs = isFirst ? remoteMaxMs : lowMs + Math.floor((highMs - lowMs) / 2)
+    const triesRemoteMax = lowMs <= remoteMaxMs && remoteMaxMs <= highMs
+    const timestampMs = triesRemoteMax ? remoteMaxMs : lowMs + Math.floor((highMs - lowMs) / 2)
     const found = await findTimestamp(replica, { ...search, timestampMs })
     if (found === null) highMs = timestampMs - 1
     else lowMs = Math.max(timestampMs, found.timestampMs) + 1
