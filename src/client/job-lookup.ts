@@ -1,5 +1,5 @@
-// Looks up one job of a queue for the CLI and the console, by combining two sources. The job's handle (`topic.job()`) knows its outcome and
-// its last error. `admin.queues.status()` knows its worker and its record.
+// Looks up one *job*, a record of a queue (Kafka's share group), for the CLI and the console. It combines two sources. The job's handle
+// (`topic.job()`) knows its outcome and its last error. `admin.queues.status()` knows its worker and its record.
 import type { JobState } from '../model/queues/jobs.ts'
 import { unlessCallEnded } from './admin/admin-call.ts'
 import type { JobAddress, QueueJob } from './admin/queues/job-calls.ts'

@@ -1,5 +1,5 @@
-// Cancels one timer for the CLI and the console, and finds out whether that was in time. `producer.cancelTimer` cannot, because it only
-// writes a record.
+// Cancels one *timer*, a stored record that is published when it is due, for the CLI and the console. It also finds out whether that was in
+// time. `producer.cancelTimer` cannot, because it only writes a record.
 import type { RequestOf, ResponseOf } from '../formats/protocol/api.ts'
 import { cancelPendingTimer } from '../formats/protocol/timers.ts'
 import { partitionForKey } from '../formats/record/key-partition.ts'

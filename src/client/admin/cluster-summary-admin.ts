@@ -1,3 +1,4 @@
+// `client.admin.surveys`. A *survey* is one request for the status of many topics, logs or groups of a broker.
 import type { Api, ResponseOf } from '../../formats/protocol/api.ts'
 import {
   type GroupHistoryResponse,
@@ -186,6 +187,7 @@ export class ClusterSummaryAdmin {
   }
 }
 
+/** A standby only keeps copies of the partitions, so it leads no log and coordinates no group. */
 function mayLead({ isStandby }: BrokerView): boolean {
   return !isStandby
 }

@@ -170,30 +170,34 @@ export const DIFFERENCE_EVENTS: readonly string[] = [TOPIC_DIFFERS_EVENT, NOT_CO
 const WARNING_TIMEOUT_MS = 2_000
 
 type Configs = Readonly<Record<string, string | undefined>>
+
 /**
- * Compares only the options that the caller has passed, because a default expresses no wish.
+ * Compares only the options that the caller has passed, because a default expresses no wish. It first refuses a topic that would lose
+ * records, and then warns of the other differences. If records may be lost, the lookup of the topic's configs gets the call's whole time,
+ * and must succeed unless ACLs forbid it. Otherwise it is brief and optional.
  * @throws VltavaError INVALID_CONFIG if the topic deletes records that the options would keep
  */
 async function checkExistingTopic(call: Call, wanted: CreateTopicOptions, topic: TopicView): Promise<void> {
   const { name, signal } = wanted
   const configs = withPlainNumbers(wanted.configs ?? {})
   const policy = topic.allConfigs.get('cleanup.policy') ?? 'delete'
-  const mayLose = asksToKeep(configs) && (topic.expiresRecords !== false || hasPolicy(policy, 'compact'))
+  const mayLoseRecords =
+    asksToKeep(configs) && (topic.expiresRecords !== false || hasPolicy(policy, 'compact'))
   const onFailure = (thrown: unknown): null => {
     const error = unlessCallEnded(thrown)
     // The usual ACLs of a producer do not allow describing configs.
-    if (mayLose && error.code !== 'TOPIC_AUTHORIZATION_FAILED') throw error
+    if (mayLoseRecords && error.code !== 'TOPIC_AUTHORIZATION_FAILED') throw error
     const detail = `The configs of topic ${name} could not be compared, and may differ. ${error.message}`
     call.context.environment.log.info(NOT_COMPARED_EVENT, { topic: name, detail })
     return null
   }
-  const lookup = mayLose
+  const lookupCall = mayLoseRecords
     ? call
     : startCall(call.context, { timeoutMs: WARNING_TIMEOUT_MS, signal }, 'createTopic')
   const described =
     Object.keys(configs).length === 0
       ? null
-      : await fetchConfigs(lookup, { resource: 'topic', name }).catch(onFailure)
+      : await fetchConfigs(lookupCall, { resource: 'topic', name }).catch(onFailure)
   // Without a description, the metadata still tells the topic's policy, and whether it has any limit.
   if (described === null && topic.expiresRecords && asksForNoLimit(configs))
     throw new VltavaError(

@@ -1,4 +1,6 @@
 // Plans a drain: the reassignments that move all replicas off one broker, so that it can be decommissioned. No I/O.
+// *Room* is the free disk space that new replicas may take. An *observer* is a replica that never joins the ISR; the others are
+// synchronous.
 
 import { DiskRoom } from '../../model/disk-space.ts'
 import { type Choice, choose, evenOut, type Shares, Tally } from '../../model/even-shares.ts'
@@ -82,6 +84,7 @@ export function drainPlan(input: DrainInput): DrainPlan {
     if (candidates.length > 0) leaders.push({ ...choose(shares.leaders, topic, candidates), replicas })
   }
   evenOut(shares.leaders, leaders)
+  // The first replica is the preferred leader.
   for (const { replicas, chosen } of leaders)
     replicas.unshift(...replicas.splice(replicas.indexOf(chosen), 1))
   return { moves, underWay, stuck }
@@ -149,7 +152,7 @@ function whyOffline(
   return `it has no leader to copy it from. ${offlineRemedy(cause, electionCommand(topic, partition))}`
 }
 
-/** For each partition its new broker, null if it goes on without one, or else why it stays. */
+/** For each partition: its new broker (`Choice.chosen`), null if the replica is dropped, or as text the reason why the replica stays. */
 function replacements(
   input: DrainInput,
   leaving: readonly Leaving[],
@@ -164,7 +167,7 @@ function replacements(
     .map(({ brokerId }) => brokerId)
     .filter((id) => isOpen(input, id))
     .sort((a, b) => a - b)
-  const freeOf = (id: NodeId): number => replicaLimit(replicasMax, id) - counts.total(id)
+  const freeSlotsOf = (id: NodeId): number => replicaLimit(replicasMax, id) - counts.total(id)
   const outcomes = new Map<Leaving, Choice | null | string>()
   const placed: (Choice & { readonly bytes: number })[] = []
   // The largest go first, while there is most room. If room is plenty, those that need a new leader go even before them, so that each
@@ -175,7 +178,9 @@ function replacements(
   for (const one of leaving.toSorted((a, b) => isEarly(b) - isEarly(a) || b.bytes - a.bytes)) {
     const { topic, replicas, observers, move } = one
     const bytes = isCoordinatorTopic(topic) ? 0 : one.bytes
-    const able = open.filter((id) => !replicas.includes(id) && !move?.original.includes(id) && freeOf(id) > 0)
+    const able = open.filter(
+      (id) => !replicas.includes(id) && !move?.original.includes(id) && freeSlotsOf(id) > 0,
+    )
     const fitting = able.filter((id) => room.fits(id, bytes) && !room.isFull(id))
     if (fitting.length === 0) {
       outcomes.set(
@@ -199,7 +204,7 @@ function replacements(
     placed.push(choice)
     outcomes.set(one, choice)
   }
-  evenOutWithin({ counts, freeOf, room }, placed)
+  evenOutWithin({ counts, freeSlotsOf, room }, placed)
   return outcomes
 }
 
@@ -207,9 +212,9 @@ function replacements(
 function evenOutWithin(
   {
     counts,
-    freeOf,
+    freeSlotsOf,
     room,
-  }: { readonly counts: Tally; readonly freeOf: (id: NodeId) => number; readonly room: DiskRoom },
+  }: { readonly counts: Tally; readonly freeSlotsOf: (id: NodeId) => number; readonly room: DiskRoom },
   placed: readonly (Choice & { readonly bytes: number })[],
 ): void {
   const before = placed.map(({ chosen }) => chosen)
@@ -220,7 +225,7 @@ function evenOutWithin(
     gainedBytes.set(chosen, (gainedBytes.get(chosen) ?? 0) + bytes)
     gainedBytes.set(before[i]!, (gainedBytes.get(before[i]!) ?? 0) - bytes)
   }
-  if ([...gainedBytes].every(([id, bytes]) => room.fits(id, bytes) && freeOf(id) >= 0)) return
+  if ([...gainedBytes].every(([id, bytes]) => room.fits(id, bytes) && freeSlotsOf(id) >= 0)) return
   for (const [i, choice] of placed.entries()) choice.chosen = before[i]!
 }
 
@@ -254,7 +259,10 @@ function isGrowthAboutToEnd(move: OngoingReassignment, { drainedBrokerId, broker
   )
 }
 
-/** Why a replica stays that no broker can take; null if it may be dropped. */
+/**
+ * Why a replica stays that no broker can take; null if it may be dropped. It is dropped only as a last resort, so the checks first name
+ * what would let it move: the end of another move, a higher limit of replicas, or the start of a broker.
+ */
 function whyReplicaStays(
   { drainedBrokerId, brokers, allowFewerReplicas = false }: DrainInput,
   { replicas, observers, move }: Leaving,

@@ -214,6 +214,7 @@ function describePartitions({
     const countsTowardLag = isIncludedInLag(kind, { committedAtMs })
     const { logStartOffset = null, highWatermark = null } = measured ?? {}
     const isBeyondEnd = offset > (highWatermark ?? offset)
+    // The lag stays unknown for a partition that does not count, and for a committed offset beyond the end of the log.
     const {
       lag = null,
       lagMs = null,
@@ -263,6 +264,11 @@ function describeMember({ assignedAtMs: _assignedAtMs, assignment, ...member }: 
   }
 }
 
+/**
+ * The first match decides: nobody consumes the partition (`stopped`), it cannot be read (`stalled`), an open transaction holds it back, its
+ * records wait without a commit (`stalled`), and last the age of its next record.
+ * @param partition `measured` is what its leader has reported; null if none responded
+ */
 function partitionHealthStatus(partition: {
   readonly blockedBy: BlockingTransaction | null
   readonly isConsumed: boolean

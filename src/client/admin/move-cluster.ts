@@ -2,6 +2,8 @@
 // and makes the other nodes standbys (ADR 116). The active controller works out each next *step* from the metadata, and this loop only asks
 // for one step after another. It keeps no state, so an interrupted move can simply be repeated. An *obstacle* is a refusal of a step that
 // may end by itself, so the loop waits for a while before it gives up.
+//
+// A *standby* copies the whole cluster without being a replica or a voter. A recovery on it returns to its *consistent point*.
 import { moveCluster, transferController } from '../../formats/protocol/cluster-admin.ts'
 import { type ErrorName, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -62,6 +64,7 @@ export async function moveTo(context: ClientContext, options: MoveToOptions): Pr
   const { clock } = context.environment
   return await startCall(context, limits, METHOD).run(async (call) => {
     let latest: MoveProgress | null = null
+    // When a step last succeeded, and when one last did so without having to wait for anything.
     let steppedAtMs = clock.monotonicMs()
     let advancedAtMs = steppedAtMs
     for (;;) {

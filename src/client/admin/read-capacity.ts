@@ -19,7 +19,7 @@ interface Capacity {
   /** The brokers that are not fenced, and did not respond. */
   readonly failures: ReadonlyMap<NodeId, VltavaError>
   readonly bytesOf: (topic: string, partition: number) => number
-  /** The room on the disks, less what the reassignments in progress have yet to copy. */
+  /** The free disk space that new replicas may take, less what the reassignments in progress have yet to copy. */
   readonly room: DiskRoom
 }
 

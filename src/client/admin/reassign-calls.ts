@@ -124,9 +124,9 @@ const PAUSE_MAX_MS = 500
 export type MoveRound<Outcome> = { readonly outcome: Outcome } | { readonly left: number }
 
 /**
- * The loop that drains a broker or balances the cluster. It repeats a *round*, which checks the running moves and starts further ones,
- * until that has an outcome. The pauses are short while moves end, as thousands of small partitions would otherwise spend most of their
- * time waiting for the next round.
+ * The loop of a drain, a balance or a change of the replication factor. It repeats a *round*, which checks the running moves and may start
+ * further ones, until that has an outcome. The pauses are short while moves end, as thousands of small partitions would otherwise spend
+ * most of their time waiting for the next round.
  */
 export async function followMoves<Outcome>(
   round: () => Promise<MoveRound<Outcome>>,

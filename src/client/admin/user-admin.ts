@@ -1,4 +1,4 @@
-// `client.admin.users`: creates, lists and deletes users. Deleting a user also ends the schedules that it has made.
+// `client.admin.users`: creates, lists and deletes users. Deleting a user also ends the *schedules* (repeating timers) that it has made.
 import { alterUser, describeUsers } from '../../formats/protocol/security.ts'
 import { listTimers } from '../../formats/protocol/timers.ts'
 import { NEW_CREDENTIAL_PARAMS } from '../../io/net/scram-keys.ts'
@@ -171,7 +171,9 @@ const SCHEDULES_MAX = 10_000
 async function findUserSchedules(call: Call, name: string): Promise<DeletedUser> {
   const principal = `User:${name}`
   const schedules: PendingTimer[] = []
+  /** The schedules on brokers that would not end them with the user. */
   const surviving: PendingTimer[] = []
+  /** Resolves to whether all of the partition's schedules were listed, by a broker that will end them. */
   const search = async (part: Call, partition: PartitionIndex): Promise<boolean> => {
     const query = { partition, topic: null, id: null, limit: TIMER_PAGE_MAX, schedulesOnly: true, principal }
     for (let page = await askLeader(part, listTimers, { ...query, after: null }); ; ) {

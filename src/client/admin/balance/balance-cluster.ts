@@ -1,5 +1,6 @@
 // `cluster.balance`, which evens out the replicas and the preferred leaders among the brokers. It reads the cluster's state, has
-// balance-plan.ts plan the moves, and lets a `BalanceRun` carry out the plan. After a failure or an abort, it cancels its moves.
+// balance-plan.ts plan the *moves* (reassignments of single partitions), and lets a `BalanceRun` carry out the plan. After a failure or an
+// abort, it cancels its moves. A replica is *synchronous* unless it is an observer, which never joins the ISR.
 
 import { electLeaders } from '../../../formats/protocol/elections.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -149,7 +150,10 @@ export async function readBalanceInput(call: Call): Promise<BalanceInput> {
   }
 }
 
-/** @param stats null if the broker is fenced */
+/**
+ * A `restriction` is the reason why a broker gains no replicas. `sidelined` means that it leaves its work to others because of a bad disk.
+ * @param stats null if the broker is fenced
+ */
 export function toBalanceBroker(
   {
     brokerId: id,
@@ -195,8 +199,8 @@ const CHANGED_MEANWHILE = 'something else changed or deleted it during the balan
 type BalanceRunOptions = Omit<ResolvedOptions<typeof BALANCE_OPTIONS>, keyof TimeoutOptions>
 
 /**
- * Carries out a balance plan: starts its moves (partition reassignments) a few at a time, waits for them, and then elects the preferred
- * leaders. It stores nothing: after an interruption, the next run waits for the moves in progress and plans anew.
+ * Carries out a balance plan: starts its moves a few at a time, waits for them, and then elects the preferred leaders. It stores nothing:
+ * after an interruption, the next run waits for the moves in progress and plans anew.
  */
 class BalanceRun {
   /** Its timeout applies to each request. */

@@ -1,8 +1,9 @@
 // Plans the moves that even out a cluster. A move is the reassignment of one partition. The planner first spreads the replicas over the
 // brokers, and then the preferred leaders. It does no I/O, and the same cluster always gives the same plan.
 //
-// A partition's `weight` is its size relative to the mean partition. Its first synchronous replica is its preferred leader. `mayGiveUp`
-// selects the brokers that replicas may leave: those that are not fenced, cordoned or sidelined.
+// A partition's `weight` is its size relative to the mean partition. Its *synchronous* replicas are those that may join the ISR, unlike
+// observers, and the first is its preferred leader. `mayGiveUp` selects the brokers that replicas may leave: those that are not fenced,
+// cordoned or *sidelined* (left out of the work because of a bad disk).
 
 import { evenOut, type Shares, Tally } from '../../../model/even-shares.ts'
 import type { NodeId } from '../../../model/ids.ts'

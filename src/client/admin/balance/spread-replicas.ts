@@ -1,8 +1,10 @@
-// Spreads replicas by local search. A step is taken if it spreads its partition better over racks and hosts, or as well and evens out the
-// brokers (`moveGain`). The search ends where no step is left, which depends on the layout alone: planning again finds nothing.
+// Spreads replicas by local search, in the `Layout` from which a balance is planned. A *step* takes synchronous (not observer) replicas of
+// a partition to other brokers, or swaps them with those of a smaller partition of its topic. The search ends where no step is left, which
+// depends on the layout alone: planning again finds nothing.
 //
-// A step takes synchronous replicas of a partition to other brokers, or swaps them with those of a smaller partition of its topic. It
-// changes only the `Layout`, the model from which `admin` plans a balance. Where it can, it keeps the partition within a lane (ADR 119).
+// A step is taken if it spreads its partition better over racks and hosts, or as well and evens out the brokers. That has three goals, in
+// this order: no overloaded broker, even shares of each topic, and even totals (`moveGain`). Where it can, a step keeps the partition
+// within a *lane*, a small group of brokers that replicate only among themselves (ADR 119).
 
 import { groupBy } from '../../../base/collections.ts'
 import { DiskRoom } from '../../../model/disk-space.ts'
@@ -24,7 +26,10 @@ interface Rule {
   readonly gainMin: number
   /** The part of a broker's mean size by which two brokers may differ. */
   readonly sizeTolerance: number
-  /** In what a move must bring both of its brokers closer to the mean. No later move has to make up for such a move. */
+  /**
+   * In what a move must bring both of its brokers closer to the mean: in its `topic`, or in the totals as well (`all`). No later move has
+   * to make up for such a move.
+   */
   readonly directIn: 'all' | 'topic' | 'nothing'
 }
 
@@ -88,6 +93,7 @@ interface Move extends Transfer {
 export function spreadReplicas(layout: Layout): void {
   const { partitions } = layout
   const search = searchOf(layout)
+  // Unless the stricter rule finds a step, the layout stays as it is.
   const trial = { ...search, rule: WORTH_STARTING, keepsLanes: false, skipped: new Map() }
   if (partitions.every((one) => bestMoves(trial, one).length + swap(trial, one).length === 0)) return
   // Single moves would leave every broker replicating with every other. So a partition leaves its lane only as a whole at first, and gives
@@ -111,9 +117,9 @@ function searchOf({ brokers, partitions, topology, shares: { replicas } }: Layou
   const means = new Map(
     [...bySize.keys()].map((topic) => [topic, meanOf(brokers, ({ id }) => replicas.inTopic(topic, id))]),
   )
-  const sound = new Map(targets.filter((one) => !one.isShortOfSpace).map((one) => [one.id, one]))
+  const laneBrokers = new Map(targets.filter((one) => !one.isShortOfSpace).map((one) => [one.id, one]))
   const ring = buildRing(
-    [...sound.keys()].map((brokerId) => ({ brokerId })),
+    [...laneBrokers.keys()].map((brokerId) => ({ brokerId })),
     topology,
   )
   const lanes: (readonly Lane[])[] = []
@@ -128,7 +134,7 @@ function searchOf({ brokers, partitions, topology, shares: { replicas } }: Layou
     meanReplicas: meanOf(brokers, (broker) => broker.replicas),
     meanInTopic: (topic) => means.get(topic)!,
     lanesFor(size) {
-      lanes[size] ??= lanesOf(ring, size).map((lane) => lane.map((id) => sound.get(id)!))
+      lanes[size] ??= lanesOf(ring, size).map((lane) => lane.map((id) => laneBrokers.get(id)!))
       return lanes[size]
     },
   }
@@ -184,7 +190,10 @@ function laneTransfers(
     })
 }
 
-/** The move that improves the partition's spread the most, and among those the one with the highest gain; none if the rule allows none. */
+/**
+ * The best move of one replica; none if the rule allows none. Moves are ranked by how much they improve the partition's spread, then by
+ * whether the target has enough disk space, and then by their gain.
+ */
 function bestSingleMove(
   pass: Pass,
   partition: PartitionState,
@@ -204,10 +213,10 @@ function bestSingleMove(
       if (!(gain.evensOut || (hasSpreadChoice && sharedNow > 0))) continue
       const spreadGain = sharedNow - crowding(topology, to.id, others)
       if (spreadGain < 0 || (spreadGain === 0 && !gain.evensOut)) continue
-      const order =
+      const advantage =
         best &&
         (spreadGain - best.spreadGain || shortage(best.to) - shortage(to) || compareGains(gain, best.gain))
-      if (order !== null && order <= 0) continue
+      if (advantage !== null && advantage <= 0) continue
       if (spreadGain > 0 ? fits(partition, to) : mayTransfer(pass, partition, [{ from, to }]))
         best = { partition, from, to, spreadGain, gain }
     }
@@ -249,7 +258,7 @@ function smallestFor(pass: Pass, topic: string, transfers: readonly Transfer[]):
   const isAble = (partition: PartitionState): boolean =>
     mayTransfer(pass, partition, transfers) &&
     (laneOf(pass, partition) === undefined ||
-      laneOf(pass, { ...partition, synchronous: after(partition, transfers) }) !== undefined)
+      laneOf(pass, { ...partition, synchronous: replicasAfter(partition, transfers) }) !== undefined)
   let index = pass.skipped.get(key) ?? 0
   while (index < sorted.length && !isAble(sorted[index]!)) index++
   pass.skipped.set(key, index)
@@ -275,7 +284,7 @@ function mayTransfer(
     !transfers.every(({ from, to }) => synchronous.includes(from) && mayGiveUp(from) && fits(partition, to))
   )
     return false
-  const moved = after(partition, transfers)
+  const moved = replicasAfter(partition, transfers)
   const crowdingOf = (brokers: Lane): number =>
     totalCrowding(
       topology,
@@ -287,7 +296,7 @@ function mayTransfer(
   )
 }
 
-function after({ synchronous }: PartitionState, transfers: readonly Transfer[]): BrokerState[] {
+function replicasAfter({ synchronous }: PartitionState, transfers: readonly Transfer[]): BrokerState[] {
   return synchronous.map((broker) => transfers.find(({ from }) => from === broker)?.to ?? broker)
 }
 

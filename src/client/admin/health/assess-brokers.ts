@@ -1,6 +1,9 @@
 // Turns what a health check has observed into findings about single brokers and standbys: their state, disks, versions and own reports; no
 // I/O. A broker's `contact` is the result of asking it directly: it is `silent`, `starting` or `serving`. Where a broker gave no stats or
 // problems, a string says why, such as `denied` by ACLs. The same goes for the quorum.
+//
+// A *standby* is a node that copies the whole cluster without being a replica or a voter. A recovery on it returns to its *consistent
+// point*.
 import { plural, printableLine } from '../../../base/display.ts'
 import { fromReportedProblem } from '../../../formats/protocol/surveys.ts'
 import { compareSeverities, type Finding, severityOf } from '../../../model/problems.ts'

@@ -29,11 +29,11 @@ export function* quorumProblems({ quorum, brokers, standbys = [] }: ObservedClus
     }
   }
   if (typeof quorum === 'string') return
-  const reported = new Set(brokers.filter((one) => brokerState(one) !== 'up').map(({ brokerId }) => brokerId))
   // `reported` has the nodes that other findings cover, so that they are not also called silent. A node that runs on a new disk is listed
   // twice: as a silent voter with its old directory, and as a controller without a vote. Only the latter is reported.
+  const reported = new Set(brokers.filter((one) => brokerState(one) !== 'up').map(({ brokerId }) => brokerId))
   for (const { nodeId } of quorum.nonVoters ?? []) reported.add(nodeId)
-  // A standby is a learner on purpose, so it does not count as a node that could vote.
+  // A standby (a node that only copies the cluster) follows the quorum without a vote on purpose, so it is no node that could vote.
   const learners = quorum.learners?.filter((id) => !standbys.some(({ status }) => status.nodeId === id)) ?? []
   yield* voteProblems(
     { ...quorum, learners },

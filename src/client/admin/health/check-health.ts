@@ -1,5 +1,7 @@
 // `cluster.health`. One check first collects facts from the nodes (`observeCluster`), and then judges them without I/O (`assessHealth`).
-// With `waitMs`, it repeats the check until the cluster is healthy.
+// With `waitMs`, it repeats the check until the cluster is healthy. A *survey* is one request for the status of many topics or groups. A
+// *standby* is a node that copies the whole cluster without being a replica or a voter, and its *point* is how far a recovery on it would
+// get.
 
 import { describeQuorum, describeStandbys } from '../../../formats/protocol/cluster-admin.ts'
 import { clusterMetadata } from '../../../formats/protocol/cluster-metadata.ts'
@@ -102,7 +104,7 @@ export async function checkHealth(
   }
 }
 
-/** The timeout is divided among the steps, so that a frozen node leaves time to check the others. The bootstrap takes two. */
+/** The timeout is divided into this many steps, so that a frozen node leaves time to check the others. The bootstrap takes two. */
 const STEPS = 5
 /** The part of a step that voters get to respond to the active controller. */
 const VOTER_WAIT_FRACTION = 0.5

@@ -1,4 +1,5 @@
-// `client.admin.backups`. The brokers do the work, and these calls start it and poll its progress.
+// `client.admin.backups`. The brokers do the work, and these calls start it and poll its progress. A backup ends at its *cut*, which
+// is one end offset for each partition.
 import type { Api, RequestOf, ResponseOf } from '../../../formats/protocol/api.ts'
 import {
   createBackup,

@@ -1,6 +1,6 @@
-// The calls on the jobs of a queue: `admin.queues.status`, `jobs`, `retry` and `purge`. To retry a job is to end its backoff, so that its
-// next attempt can start at once. To purge is to cancel all waiting jobs. A *scope* is a queue, which may be narrowed to one topic or
-// partition.
+// The calls on *jobs*, the records of a queue (Kafka's share group): `admin.queues.status`, `jobs`, `retry` and `purge`. To retry a job is
+// to end its backoff, so that its next attempt can start at once. To purge is to cancel all waiting jobs. A *scope* is a queue, which may
+// be narrowed to one topic or partition.
 //
 // The leader of a job's partition knows the job's current state, so these functions send their requests there. If a leader does not
 // respond, the call fails. The state that the queue's coordinator stores is no substitute, because it shows running jobs as waiting.
@@ -199,7 +199,7 @@ export async function fetchJob(call: Call, queue: string, address: JobAddress): 
       `The receipt does not match offset ${offset}: ${why}. To see the job that has this offset now, pass only topic, partition and offset.`,
     )
   const sentTo = topicIdOf(address)
-  const job = await atLeader(call, queue, address, async (send, id) => {
+  const job = await atLeaderExplained(call, queue, address, async (send, id) => {
     if (sentTo !== null && sentTo !== id.topicId)
       throw otherRecordError('the topic was recreated or restored')
     const found = await send(describeQueueJob, { ...id, offset })
@@ -241,8 +241,10 @@ export async function fetchJobs(call: Call, query: JobQuery): Promise<JobList> {
     const starts = pending.splice(0, width)
     const wanted = limit + 1 - jobs.length
     const firstPages = await Promise.all(starts.map((start) => fetchPage(start, wanted)))
+    // The further pages of a partition are fetched before the next partition's jobs are added, which keeps the order.
     for (const [i, start] of starts.entries())
       for (let page = firstPages[i]!, at = start, hasWaited = false; jobs.length <= limit; ) {
+        // An open transaction may hide jobs after the partition's last page. Wait for it once, and fetch that page again.
         const isHeldBack = state === 'waiting' && page.nextOffset === null && page.heldBackOffset !== null
         if (isHeldBack && !hasWaited && jobs.length + page.jobs.length <= limit) {
           hasWaited = true
@@ -264,7 +266,7 @@ export async function fetchJobs(call: Call, query: JobQuery): Promise<JobList> {
 
   function fetchPage(start: JobAddress, wanted: number): Promise<ResponseOf<typeof listQueueJobs>> {
     const page = { state, fromOffset: start.offset, limit: Math.min(wanted, JOB_PAGE_MAX) }
-    return atLeader(call, queue, start, (send, id) => send(listQueueJobs, { ...id, ...page }))
+    return atLeaderExplained(call, queue, start, (send, id) => send(listQueueJobs, { ...id, ...page }))
   }
 }
 
@@ -272,7 +274,7 @@ export async function fetchJobs(call: Call, query: JobQuery): Promise<JobList> {
 export async function retryJobs(call: Call, scope: JobScope, job: JobAddress | null): Promise<RetriedJobs> {
   const { queue } = scope
   const retry = async (partition: TopicPartition, offset: Offset | null): Promise<number> =>
-    (await atLeader(call, queue, partition, (send, id) => send(retryQueueJobs, { ...id, offset })))
+    (await atLeaderExplained(call, queue, partition, (send, id) => send(retryQueueJobs, { ...id, offset })))
       .retriedCount
   if (job !== null) {
     if ((scope.topic ?? scope.partition) !== null)
@@ -375,8 +377,8 @@ async function resolveScope(
   return { partitions, members, warnings }
 }
 
-/** Sends a request about a share partition to its leader, and rewords the errors for the user. */
-async function atLeader<Result>(
+/** Like `atJobLeader`, but rewords the errors for the user. */
+async function atLeaderExplained<Result>(
   call: Call,
   queue: string,
   { topic, partition }: TopicPartition,

@@ -36,11 +36,13 @@ export async function withTopicChange(
   const own = toConfigMap(described.filter(({ isDefault }) => !isDefault))
   const overrides = changed(own, change, checkTopicConfigValue)
   const before = toConfigMap(described)
-  // The description of a topic that holds state does not show the cluster's default retention, which applies once it is a queue.
+  // A topic *holds state* if it has a key index and its retention does not wait for queues. Its description then does not show the
+  // cluster's default retention, which applies once it no longer holds state.
   if (holdsState(own) && !holdsState(overrides)) {
     const resolve = configResolver(describedDefaults(await admin.brokers.describeConfigs(null)))
     return { topic, before, after: resolve({ name: topic, overrides }) }
   }
+  // Each config as it would be without an override.
   const defaults = described.map(
     ({ name, value, defaultValue }) =>
       [name, own.has(name) || change.delete?.includes(name) ? defaultValue : value] as const,
