@@ -5,6 +5,8 @@
 //   request that changes something must not go to two brokers at once.
 // - A silent address is probed while the client uses a last resort, such as a standby. Otherwise the client would never return to it.
 // - A new client dials the other bootstrap addresses while the first is silent, because it knows nothing yet by which to rank them.
+//
+// A *standby* is a node, usually in another region, that copies the whole cluster but leads nothing.
 
 import type { Clock } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
@@ -193,7 +195,7 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
       .toSorted((a, b) => rank(a) - rank(b))
   }
 
-  /** A bootstrap address may differ from the advertised one, so the connections are compared too. */
+  /** A bootstrap address may differ from the advertised one, so the open connections are compared too. Two nulls must not match. */
   #isStandby(address: BrokerAddress): boolean {
     const { connections, view } = this.#options
     return view.standbys.some(
@@ -231,6 +233,8 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
 }
 
 /**
+ * The error to throw when no address has succeeded. In order of precedence: a broker's own error, a version that is too old, BROKER_FENCED,
+ * a failure of TLS at every bootstrap server, and a list of all failures.
  * @param failures the error of each address that was tried
  * @param brokerError the last of them that came from a broker
  */

@@ -167,7 +167,7 @@ export class CommitTimes {
  */
 const TOPICS_MAX = 10_000
 
-/** The latest log position that this client has written or read by key in each partition. `get` returns nothing older. */
+/** The latest log position that this client has written or read by key in each partition. A topic's `get()` returns nothing older. */
 class LastPositions {
   readonly #byTopic = new Map<TopicId, Map<PartitionIndex, EpochPosition>>()
 
@@ -195,7 +195,7 @@ class LastPositions {
   }
 }
 
-/** The number of forced recoveries that the cluster has had, as far as the client has learned. */
+/** How often an operator has rebuilt the cluster from one surviving node, as far as the client has learned. */
 export function knownRecoveryCount({ connections, metadata }: ClientContext): number {
   return connections.recoveryCountOf(metadata.view.clusterId)
 }

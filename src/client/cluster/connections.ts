@@ -1,4 +1,5 @@
-// The client's connection pool: one connection per broker, shared by producers, consumers and admin calls.
+// The client's connection pool: one connection per broker, shared by producers, consumers and admin calls. It refuses the nodes that have
+// missed a *forced recovery*, in which an operator rebuilds the cluster from one surviving node.
 
 import { InterruptibleSleep } from '../../base/async/waiting.ts'
 import { messageWithCauses } from '../../base/errors.ts'

@@ -1,5 +1,7 @@
 // Keeps the client's metadata fresh: refreshes it on demand, applies the notifications that brokers push, and notifies listeners.
-// At most one request is in flight.
+// It caches only the topics that are in use, from `retain` to `release`. At most one request is in flight. A newly used topic is requested
+// at once, unless requests are failing. Other refreshes wait for a backoff, which grows with failures and with responses that change
+// nothing.
 
 import { ProcessFreezeDetector } from '../../base/async/deadlines.ts'
 import type { Timer } from '../../base/clock.ts'

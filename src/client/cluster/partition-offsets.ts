@@ -30,6 +30,7 @@ export interface CountedOffsets extends PartitionOffsets {
     | undefined
 }
 
+/** A query that counts: it moves from an offset by `count` records, skipping markers and aborted records as a consumer would. */
 type Shift = Infer<typeof shiftSchema> & { readonly type: 'shift' }
 
 type OffsetQueries = ReadonlyMap<PartitionIndex, OffsetSpec | Shift>
@@ -52,19 +53,23 @@ export async function queryOffsets(
 ): Promise<OffsetResults> {
   const reservedMs = call.remainingMs / 2
   const results = new Map<PartitionIndex, CountedOffsets | VltavaError>()
-  let open = queries
+  let remaining = queries
   do {
     const unfinished = new Map<PartitionIndex, Shift>()
-    for (const [partition, result] of await queryOffsetsOnce(call, snapshot, open, isolation)) {
+    for (const [partition, result] of await queryOffsetsOnce(call, snapshot, remaining, isolation)) {
       results.set(partition, result)
-      const rest = result instanceof VltavaError ? null : restOfCount(open.get(partition)!, result)
+      const rest = result instanceof VltavaError ? null : restOfCount(remaining.get(partition)!, result)
       if (rest !== null) unfinished.set(partition, rest)
     }
-    open = unfinished
-  } while (open.size > 0 && call.remainingMs > reservedMs)
+    remaining = unfinished
+  } while (remaining.size > 0 && call.remainingMs > reservedMs)
   return results
 }
 
+/**
+ * The query that continues an incomplete count; null if there is none, or if it has made no progress. The first query may also be `latest`
+ * with `minus`, which counts backward from the end.
+ */
 function restOfCount(query: OffsetSpec | Shift, { counted }: CountedOffsets): Shift | null {
   if (counted === undefined || counted.isComplete) return null
   const { fromOffset, untilOffset = 0, minus, count = minus! } = query as Partial<Shift> & { minus?: number }
