@@ -29,6 +29,7 @@ export function resolveSignal(
 ): AbortSignal | null {
   if (typeof options !== 'object' || options === null || Array.isArray(options)) return null
   const signal = signalOf(options, call)
+  // A `Request` or an `AbortController` inherits its `signal`, and the record or context of a handler has an `attempt`.
   if (signal === null || (Object.hasOwn(options, 'signal') && !('attempt' in options)))
     for (const name in options) checkOptionName(options, name, names, call)
   return signal

@@ -1,4 +1,4 @@
-// The options of `createClient`, and the platform interfaces that the client depends on.
+// The options of `createClient`, with the checks of `tls` and the types of `tracing`.
 import { isLogger, type Log, type Logger, silentLog, toLog } from '../../base/log.ts'
 import { CLIENT_ID_DEFAULT } from '../../formats/protocol/hello.ts'
 import type { TlsCredentials } from '../../io/net/tls.ts'

@@ -64,6 +64,11 @@ class JsonPrinter {
     this.#wholeBytes = wholeBytes
   }
 
+  /**
+   * Prints one value. The markers are: 00-7f and e0-ff small integers, 80-8f maps, 90-9f arrays, a0-bf strings, c0 nil, c2-c3 booleans,
+   * c4-c6 binary, c7-c9 and d4-d8 extensions, ca-d3 numbers, d9-db strings, dc-dd arrays, and de-df maps. A key must be a string or a
+   * number.
+   */
   value(depth: number, isKey = false): boolean {
     const marker = this.#take(1)?.[0]
     if (marker === undefined || depth > DEPTH_MAX) return false
