@@ -66,9 +66,11 @@ export class CausalOrder {
     open: () => BatchSlice,
   ): { readonly slice: BatchSlice; readonly records: readonly ConsumerRecord[] } {
     const { firstOffset } = batch
-    const kept = this.#takeSavedCursor(state)
+    const previous = this.#takeSavedCursor(state)
     const saved =
-      kept?.slice.bytes === batch.bytes && kept.offset === firstOffset ? kept : this.#openCursor(open())
+      previous?.slice.bytes === batch.bytes && previous.offset === firstOffset
+        ? previous
+        : this.#openCursor(open())
     const { slice, cursor } = saved
     const records: ConsumerRecord[] = []
     let { record } = saved
@@ -183,6 +185,7 @@ export class CausalOrder {
     return true
   }
 
+  /** Unblocks the partition and returns false if its dependency is met, lost or timed out. Progress toward it restarts the timeout. */
   #recheckIsStillBlocked(state: PartitionState, nowMs: number): boolean {
     const { blockedOn } = state
     // Stop waiting if a seek has cleared `blockedOn` or the partition is paused; a resume checks the dependencies again.
@@ -238,20 +241,23 @@ export class CausalOrder {
    * Whether the dependency was delivered (`met`), may still come (`open`), or was truncated away (`lost`). It is lost if the log has
    * another leader epoch at its offset. A dependency before the consumer's start offset, or in a partition that it does not consume, counts
    * as met.
-   * @param mark the position after the awaited record
+   * @param awaited the position after the awaited record
    */
   #dependencyStatus(
-    mark: TokenPosition,
+    awaited: TokenPosition,
     state: PartitionState,
     dependent: { readonly offset: Offset },
   ): 'met' | 'open' | 'lost' {
-    const target = this.#findPartition(mark)
-    if (target === null || (target === state && mark.offset <= dependent.offset)) return 'met'
+    const target = this.#findPartition(awaited)
+    // An earlier record of the same partition is always delivered first.
+    if (target === null || (target === state && awaited.offset <= dependent.offset)) return 'met'
     if (target === 'expected') return 'open'
     const { offset, leaderEpoch, epochStartOffset } = target.position
-    const knowsEpochs = leaderEpoch >= 0 && mark.leaderEpoch >= 0
-    if (offset < mark.offset) return knowsEpochs && leaderEpoch > mark.leaderEpoch ? 'lost' : 'open'
-    return knowsEpochs && mark.offset > epochStartOffset && leaderEpoch !== mark.leaderEpoch ? 'lost' : 'met'
+    const knowsEpochs = leaderEpoch >= 0 && awaited.leaderEpoch >= 0
+    if (offset < awaited.offset) return knowsEpochs && leaderEpoch > awaited.leaderEpoch ? 'lost' : 'open'
+    return knowsEpochs && awaited.offset > epochStartOffset && leaderEpoch !== awaited.leaderEpoch
+      ? 'lost'
+      : 'met'
   }
 
   /** Each blocked partition waits for exactly one other, so a cycle leads back to `start`. */

@@ -209,7 +209,11 @@ export class Fetcher {
     return [...this.#fetchesInFlight].some((one) => one.session === session)
   }
 
-  /** Sends the session's next fetch, with the partitions in `additions`, unless a fetch in flight suffices or the buffer is full. */
+  /**
+   * Sends the session's next fetch, with the partitions in `additions`, unless a fetch in flight suffices or the buffer is full. Its byte
+   * limit starts from what each topic may add to the buffer (`allowances`), and is lowered to fit the link's bandwidth, and again for an
+   * idle group member. The topics reserve that limit in proportion to their allowances.
+   */
   #fetch(session: FetchSessionHandler, additions: AddedPartitions): void {
     const { options, hasDynamicAssignment } = this.#context
     const inSession = [...this.#fetchesInFlight].filter(
@@ -228,22 +232,24 @@ export class Fetcher {
     )
     if (limitBytes <= 0) return
 
-    const fitted = (maxPartitionBytes: number): FetchLimits =>
+    const limitsForBandwidth = (maxPartitionBytes: number): FetchLimits =>
       session.limitToBandwidth({ maxBytes: limitBytes, maxPartitionBytes }, options.minBytes)
-    const isIdle =
+    const isIdleMember =
       hasDynamicAssignment &&
       session.isIdle &&
       additions.size === 0 &&
       options.minBytes === 1 &&
       options.readFrom === 'leader'
-    const maxBytes = Math.ceil(fitted(limitBytes).maxBytes * (isIdle ? IDLE_FETCH_SIZE_FRACTION : 1))
-    const maxWaitMs = isIdle ? Math.max(options.maxWaitMs, IDLE_FETCH_WAIT_MS) : options.maxWaitMs
+    const maxBytes = Math.ceil(
+      limitsForBandwidth(limitBytes).maxBytes * (isIdleMember ? IDLE_FETCH_SIZE_FRACTION : 1),
+    )
+    const maxWaitMs = isIdleMember ? Math.max(options.maxWaitMs, IDLE_FETCH_WAIT_MS) : options.maxWaitMs
     const totalBytes = sum(allowedBytes)
     const reservedBytes = new Map<TopicFetch, number>()
     const partitionLimits = new Map<TopicId, number>()
     for (const [topic, { maxBytes: bytes, maxPartitionBytes }] of allowances) {
       reservedBytes.set(topic, Math.ceil(maxBytes * (bytes / totalBytes)))
-      partitionLimits.set(topic.topicId!, fitted(maxPartitionBytes).maxPartitionBytes)
+      partitionLimits.set(topic.topicId!, limitsForBandwidth(maxPartitionBytes).maxPartitionBytes)
     }
     if (!this.#hasFetchInFlight(session)) session.raisePartitionByteLimits(partitionLimits)
     for (const topic of allowances.keys()) {
@@ -300,8 +306,8 @@ export class Fetcher {
       const { subscription, brokersCount } = topic
       const { bufferedBytes } = subscription
       const limits = { ...options, maxBufferedBytes: budgets.topicLimitBytes(bufferedBytes) }
-      // Count twice the brokers, so that half of the topic's buffer budget stays unreserved and a newly assigned partition need
-      // not wait for a long poll to end.
+      // The topic's budget is divided into shares, one for each fetch that may be in flight, and passed on as `brokersCount`. A group
+      // member counts twice the brokers, so that half stays unreserved and a newly assigned partition need not wait for a long poll to end.
       const sharesCount = hasDynamicAssignment
         ? 2 * Math.max(1, brokersCount)
         : fetchesPerBroker * brokersCount
@@ -401,10 +407,10 @@ export class Fetcher {
     const { session, request } = inFlight
     const { partitions, sessionId, about } = body
     const payloadBytes = sum(partitions.map(({ batchesBytes }) => batchesBytes))
-    const ends = partitions.map(needsNewFetchOffset)
+    const needsNewOffset = partitions.map(needsNewFetchOffset)
     const matched =
       payloadBytes === payload.length
-        ? session.handleResponse(request, { sessionId, about, needsNewOffset: ends })
+        ? session.handleResponse(request, { sessionId, about, needsNewOffset })
         : null
     if (matched === null) {
       const detail = `The answer is about ${partitions.length} partitions and ${payloadBytes} bytes; asked were ${request.updates.length}, sent ${payload.length} bytes.`

@@ -38,8 +38,9 @@ const PAUSED_EVICTION_DELAY_MS = 1_000
 const RESPONSE_TIMEOUT_MARGIN_MS = 5_000
 
 /**
- * How long a standby gets to reach the consumer's position. A consumer that switches from the leader is ahead of a standby by the round
- * trips of the standby's link. With a single retry it would fall back to the leader each time, and never return to the standby.
+ * How long a *standby*, a node that copies all partitions in another region, gets to reach the consumer's position. A consumer that
+ * switches from the leader is ahead of it by the round trips of its link. With a single retry it would fall back to the leader each time,
+ * and never return to the standby.
  */
 const STANDBY_CATCH_UP_MS = 1_000
 
@@ -275,6 +276,7 @@ export class TopicFetch {
     this.#tokenState = 'unknown'
   }
 
+  /** Whether a replica must yet confirm the token's records in this partition. One that the token does not name is confirmed for good. */
   #awaitsToken(state: PartitionState, { topicId }: TopicView): boolean {
     if (this.#confirmedPartitions.has(state)) return false
     if (this.#context.tokenPositions.forPartition(topicId, state.partition).length > 0) return true
@@ -353,7 +355,9 @@ export class TopicFetch {
     else if (retryAction(error) === 'refresh') this.#context.client.metadata.requestRefresh()
   }
 
-  /** Falls back to the leader. OFFSET_NOT_AVAILABLE is first retried once, because a follower's high watermark lags. */
+  /**
+   * Falls back to the leader. OFFSET_NOT_AVAILABLE is first retried once, or longer at a standby, because a follower's high watermark lags.
+   */
   #handleFollowerError(state: PartitionState, brokerId: NodeId, error: VltavaError): void {
     const { partition, fetch, replicaSelector } = state
     const { clock, random, log } = this.#context.client.environment

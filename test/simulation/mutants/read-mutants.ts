@@ -44,8 +44,8 @@ export const READ_MUTANTS: readonly Mutant[] = [
     item: 'CAUSAL',
     edit: {
       file: 'src/client/consumer/causal-order.ts',
-      text: 'if (offset < mark.offset)',
-      replacement: 'if (offset + 1 < mark.offset)',
+      text: 'if (offset < awaited.offset)',
+      replacement: 'if (offset + 1 < awaited.offset)',
     },
     killer: {
       kind: 'tests',
