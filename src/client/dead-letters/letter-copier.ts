@@ -118,7 +118,12 @@ export class LetterCopier {
     return topic
   }
 
-  /** @param source that of a letter in the selection */
+  /**
+   * A source that the caller has named in full needs no check. Any other must not contradict the dead-letter topic's name, and the broker
+   * must then confirm from the ACLs that nobody could have forged it. The latter is skipped if the copy reaches only the group that the
+   * caller has named, and reads nothing from the source topic.
+   * @param source that of a letter in the selection
+   */
   async #requireTrusted(source: DeadLetterInfo): Promise<void> {
     const { topic, group } = this.#selection
     if (topic !== null && (this.#toSource || group !== null)) return

@@ -207,11 +207,15 @@ export class LetterScan {
   }
 
   /** Returns a page that makes progress, or the new log start offset if retention has deleted `from`. */
-  async #read(partition: PartitionIndex, from: Offset, isAlone: boolean): Promise<ReadResult | Offset> {
+  async #read(
+    partition: PartitionIndex,
+    from: Offset,
+    wantsOneLetter: boolean,
+  ): Promise<ReadResult | Offset> {
     const { abort, read } = this.#call
     const { name: topic } = this.#topic
     try {
-      const size = isAlone ? { maxBytes: ONE_LETTER_READ_BYTES } : {}
+      const size = wantsOneLetter ? { maxBytes: ONE_LETTER_READ_BYTES } : {}
       const page = await abort.step(() => read({ topic, partition, from, limit: PAGE_RECORDS, ...size }))
       if (page.nextOffset > from) return page
     } catch (thrown) {
@@ -247,7 +251,7 @@ export class LetterScan {
   }
 }
 
-/** A record that is no dead letter is in every selection, so that no filter hides it. */
+/** A null `topic` or `group` matches any. A record that is no dead letter is in every selection, so that no filter hides it. */
 export function isSelected(source: DeadLetterInfo | null, { topic, group }: Selection): boolean {
   return (
     source === null || ((topic ?? source.topic) === source.topic && (group ?? source.group) === source.group)

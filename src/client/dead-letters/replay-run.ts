@@ -56,7 +56,7 @@ export class ReplayRun {
   /** The committed progress in the partition that is being scanned. */
   #progress = new PartitionProgress({ committedOffset: 0, marks: new Map() })
   /** The number of letters that this call has chosen to replay or skip, whether or not that is committed yet. */
-  #started = 0
+  #chosenCount = 0
   #heldBack: MaybeHeldBack = {}
   readonly #destinations = new Map<string, number>()
   // `staysPending`: the single letter could not be recorded as done. `expired`: the records that were deleted while pending.
@@ -98,7 +98,7 @@ export class ReplayRun {
         detail: `A later replay sends the letter again, because ${STAYS_PENDING_REASON}.`,
       })
     if (failure === null) return result
-    if (this.#started + expired + unrecognized === 0) throw failure
+    if (this.#chosenCount + expired + unrecognized === 0) throw failure
     // The run has failed midway. Its commits may have moved the progress past letters that no later call would report, so the error does.
     const reason = failure.code === 'ABORTED' ? 'The call was aborted by its signal.' : failure.message
     const report = describeReplay(result, this.#plan.action === 'skip' ? 'skip' : 'replay').join(' ')
@@ -142,14 +142,14 @@ export class ReplayRun {
     if (offset >= logStartOffset && offset < endOffset)
       await this.#runPartition(scan, scanned, Math.min(committedOffset, offset), to)
     const place = `offset ${offset} of partition ${partition} in "${this.#topic.name}"`
-    if (this.#started === 0) {
+    if (this.#chosenCount === 0) {
       const { topic, group } = this.#plan
       const which = (topic ?? group) === null ? '' : ' of this source topic and group'
       const detail = `There is no dead letter${which} at ${place}. List the letters to see their positions.`
       throw new VltavaError('OFFSET_OUT_OF_RANGE', detail)
     }
     if (this.#plan.action === 'skip' && this.#result.staysPending) {
-      this.#started = 0
+      this.#chosenCount = 0
       this.#result.count = 0
       const detail = `The letter at ${place} cannot be skipped, because ${STAYS_PENDING_REASON}. Replay or skip the earlier ones first.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
@@ -183,12 +183,12 @@ export class ReplayRun {
         (single === null ? isPending : offset === single.offset)
       // A run that changes something holds the lock, so no other replay can finish the letter between this check and the commit.
       if (isWanted && !isPending && !again) return { steps, failure: alreadyDoneError(letter, action) }
-      this.#result.hasMore = isWanted && this.#started === limit
+      this.#result.hasMore = isWanted && this.#chosenCount === limit
       if (this.#result.hasMore) break
       const copy =
         isWanted && action !== 'skip' ? await this.#copier.copyOf(letter, source).catch(toVltavaError) : null
       if (copy instanceof VltavaError) return { steps, failure: letterError(letter, copy) }
-      if (isWanted) this.#started++
+      if (isWanted) this.#chosenCount++
       steps.push({ letter, isWanted, copy })
     }
     return { steps, failure: null }
@@ -196,7 +196,8 @@ export class ReplayRun {
 
   /**
    * Commits the copies of the steps together with the progress up to `nextOffset`. One refused copy fails all sends of its transaction.
-   * Halving the steps then finds that letter, and commits everything before it, so that it can be skipped.
+   * Halving the steps then finds that letter, and commits everything before it, so that it can be skipped. If the key of a letter was
+   * erased meanwhile, the transaction is repeated without that letter.
    */
   async #commit(
     scan: LetterScan,
@@ -226,7 +227,7 @@ export class ReplayRun {
       this.#plan.action === 'to-source' ? confirmNotErased : undefined,
     )
     if (erased.size > 0) {
-      this.#started -= erased.size
+      this.#chosenCount -= erased.size
       return await this.#commit(
         scan,
         partition,
