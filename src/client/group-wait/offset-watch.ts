@@ -163,6 +163,7 @@ export class OffsetWatch {
     const hasProgress = this.#dropTargets(this.#waiters.keys(), (target) =>
       hasPassed(committed.get(target.partition), target),
     )
+    // A poll that waited until its end, or that a newer one has replaced, did not return early.
     const wasHeld = poll !== this.#coveringPoll || this.#clock.monotonicMs() >= poll.endMs
     if (hasProgress || this.lastError !== null) this.#backoffSteps = 0
     this.#backoffSteps = hasProgress || wasHeld ? 0 : this.#backoffSteps + 1

@@ -40,6 +40,7 @@ export interface WaitArguments {
 
 type RecordPosition = PartitionPosition & { readonly topicId: TopicId | undefined }
 
+/** The call is `waitForGroup(group, records, options)`, or `waitForGroup(group, options)` to wait for the end of the topic. */
 export function resolveWaitArguments(
   topic: string,
   group: string,
