@@ -116,9 +116,11 @@ export class ReaderFetcher {
     const topic = view.topic(this.#options.topic)
     if (topic === null || this.#isStopped) return
     const states = [...this.partitions.values()].filter(({ isPaused }) => !isPaused)
-    const busy = new Set(states.map(({ request }) => (request?.hasFailed ? undefined : request?.brokerId)))
-    // A filtered long poll is too long for another partition to wait for its end.
-    if (this.#keys !== undefined) busy.clear()
+    const busyBrokers = new Set(
+      states.map(({ request }) => (request?.hasFailed ? undefined : request?.brokerId)),
+    )
+    // With `keys`, a long poll is too long for another partition to wait for its end.
+    if (this.#keys !== undefined) busyBrokers.clear()
     const byLeader = new Map<BrokerView, PartitionRequest[]>()
     // Partitions with a start such as 'end' need an offset lookup first. If there are any, this pass sends only those lookups, and a second
     // pass sends the fetches.
@@ -130,7 +132,7 @@ export class ReaderFetcher {
       const leader = leaderOf(view, topic, partition)
       const isDue = isLocating
         ? position.pendingStartPosition !== null
-        : wantsRecords && (leader === null || !busy.has(leader.brokerId))
+        : wantsRecords && (leader === null || !busyBrokers.has(leader.brokerId))
       if (state.request !== null || !isDue) continue
       const leaderEpoch = topic.partitions[partition]!.leaderEpoch
       const request = { state, brokerId: leader?.brokerId, leaderEpoch, hasFailed: false }
@@ -145,7 +147,7 @@ export class ReaderFetcher {
     for (const [leader, requests] of byLeader) {
       const sent = isLocating ? this.#lookUpOffsets(leader, requests) : this.#fetch(leader, requests)
       sent.then(this.#onProgress, (thrown: unknown) => {
-        for (const request of requests) if (isValid(request)) this.#retry(request, toVltavaError(thrown))
+        for (const request of requests) if (isCurrent(request)) this.#retry(request, toVltavaError(thrown))
         this.#onProgress()
       })
     }
@@ -224,7 +226,7 @@ export class ReaderFetcher {
     for (const [i, request] of requests.entries()) {
       const result = body.partitions[i]!
       const { position } = request.state
-      if (!isValid(request)) continue
+      if (!isCurrent(request)) continue
       if (result.error === null) {
         this.ends.set(request.state.partition, result)
         position.moveTo({
@@ -263,7 +265,7 @@ export class ReaderFetcher {
         // Long polls take turns within their lane, so the readers that got nothing last time do not delay one that has a backlog.
         lane: backoff.isIdle ? 'idle-reader' : 'backlog',
         maxWaitMs,
-        isWanted: () => requests.some(isValid),
+        isWanted: () => requests.some(isCurrent),
         send: (waitMs) =>
           connection.request(
             fetch,
@@ -291,14 +293,19 @@ export class ReaderFetcher {
       const result = body.partitions[i]!
       end += result.batchesBytes
       try {
-        if (isValid(request)) this.#accept(request, result, payload.subarray(end - result.batchesBytes, end))
+        if (isCurrent(request))
+          this.#handleResult(request, result, payload.subarray(end - result.batchesBytes, end))
       } catch (thrown) {
         this.#retry(request, toVltavaError(thrown))
       }
     }
   }
 
-  #accept(
+  /**
+   * Buffers one partition's batches, or applies `autoOffsetReset` if its position is not in the log. It throws errors that `#retry` is to
+   * judge.
+   */
+  #handleResult(
     request: PartitionRequest,
     result: ResponseOf<typeof fetch>['partitions'][number],
     bytes: Uint8Array,
@@ -374,7 +381,7 @@ export class ReaderFetcher {
   }
 }
 
-function isValid(request: PartitionRequest): boolean {
+function isCurrent(request: PartitionRequest): boolean {
   return request.state.request === request
 }
 
