@@ -84,8 +84,10 @@ export function ownTransactions(context: ClientContext, abort?: CallAbort): OwnT
         return findOpenWriters(context, { ...one, highWatermark }, abort)
       }),
     )
+    // If only open transactions have written what is held back, the read misses nothing.
     if (writers.every((ids) => ids?.every((id) => isOwn(id) || waitedMs >= MARKER_WAIT_MS)))
       return blocked.map((one) => ({ ...one, isUncommitted: true }))
+    // If the caller's own transaction hides a record that may be committed, waiting cannot help.
     return blocked.some((one, i) => isBlockedByOwn(one) && writers[i] === null) ? [...blocked] : null
   }
 }

@@ -1,4 +1,5 @@
-// Selects the replicas that a consumer or `client.read()` may use.
+// Selects the replicas that a consumer or `client.read()` may use. Besides the ISR, those are *observers*, replicas that never join it, and
+// *standbys*, nodes that copy every partition without being among its replicas.
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import { type BrokerView, type ClusterView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
 import { customOption, isNonNegativeInteger, type Option } from '../common/options.ts'
@@ -25,6 +26,7 @@ export interface ReplicaSelectionInput {
   readonly rack: string | null
 }
 
+/** Whether `readFrom` selects this broker instead of the leader. With `nearest`, a leader in the client's rack goes first. */
 function isPreferred(brokerId: NodeId, partition: PartitionIndex, choice: ReplicaSelectionInput): boolean {
   const { view, topic, readFrom, rack } = choice
   if (brokerId === topic.partitions[partition]?.leader) return false

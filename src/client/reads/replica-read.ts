@@ -37,7 +37,7 @@ interface ReplicaReadRequest {
 export interface ReplicaReadResponse {
   /** The consistency token's positions that the replica has reached. */
   readonly reachedTokenPositions: readonly TokenPosition[]
-  /** The replica's high watermark. */
+  /** The replica's high watermark, or with read_committed its last stable offset. */
   readonly committed: TokenPosition
   /** Above `committed` if an open transaction holds records back. A broker of release 0.6.0 does not report it. */
   readonly highWatermark: Offset | undefined

@@ -66,8 +66,8 @@ export class TokenPositions {
   }
 
   /**
-   * Replaces the `verified` log positions, which a replica has confirmed, with that replica's high watermark, `committed`. That one
-   * position covers them all, so the token stays short.
+   * Replaces the `verified` log positions, which a replica has either reached or found unreachable, with that replica's high watermark,
+   * `committed`. That one position covers all that were reached, so the token stays short.
    */
   replaceVerifiedPositions(verified: readonly TokenPosition[], committed: TokenPosition): void {
     this.forget(verified)

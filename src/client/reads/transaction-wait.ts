@@ -42,7 +42,8 @@ export interface PartitionEnd {
 }
 
 /**
- * Ends the wait early if a transaction blocks the read inside whose callback the caller runs. Resolves to null if the wait goes on.
+ * Ends the wait early if the read runs inside the callback of a transaction that blocks it. Resolves to the wait's result, or to null if
+ * the wait goes on.
  * @param firstEnds the ends of the partitions when the wait began
  */
 export type OwnTransactions = (

@@ -82,10 +82,12 @@ export class OneShotReader {
       const response = await new ReadCall(context, this.#routing, options, abort, tokenPositions).run()
       const { reachedTokenPositions, committed, brokerId } = response
       const page = decodePage(response, options, context.environment.cpu)
+      // The page ends at the last stable offset, and an open transaction may hide records after it.
       if (page.nextOffset >= committed.offset && (response.highWatermark ?? Infinity) > committed.offset)
         (given as { readonly [ON_HELD_BACK]?: () => void })[ON_HELD_BACK]?.()
       session?.replaceVerifiedPositions(reachedTokenPositions, committed)
       own.replaceVerifiedPositions(own.forPartition(committed.topic.topicId, committed.partition), committed)
+      // `true` drops the oldest partitions from a token that would be too large.
       return { ...page, token: own.token(true), highWatermark: committed.offset, brokerId }
     } finally {
       context.metadata.release(options.topic)
@@ -303,7 +305,7 @@ class ReadCall {
     return this.#abort.step(() => this.#routing.sleep(Math.min(delayMs, this.#deadlineMs - this.#nowMs())))
   }
 
-  /** Whether it is too late for another request: near the end of the timeout, it would time out and hide the real error. */
+  /** Whether it is too late for another request. In the last tenth of the call's timeout, it would time out and hide the real error. */
   #isExpired(endMs: number): boolean {
     const { timeoutMs } = this.#options
     return this.#nowMs() >= Math.min(endMs, this.#deadlineMs - timeoutMs + brokerTimeoutMs(timeoutMs))
