@@ -1,7 +1,9 @@
 // What brokers report in their heartbeats: unreachable peers, full disks, their vitals, and the points of standbys. It is kept only in the
 // active controller's memory; a new controller rebuilds it from the first heartbeats.
 //
-// A *witness* against a broker is another broker that cannot reach it.
+// A *witness* against a broker is another broker that cannot reach it. A broker's *vitals* say whether it was paused, is starved of CPU
+// time, or is *sidelined*, which means that it leaves its work to others because of a bad disk. A *standby* is a node that copies every
+// partition, and its *point* is the latest consistent state that a recovery on it would keep.
 import type { BrokerEpoch, NodeId } from '../../model/ids.ts'
 import {
   type ControllerTime,
@@ -45,7 +47,7 @@ export class BrokerHealth {
     return this.#unhealthyBrokers.size === 0
   }
 
-  /** Grows whenever something changes on which a hand-over depends. */
+  /** Grows whenever something changes on which the hand-over of a leadership depends. */
   get reportChangeCount(): number {
     return this.#reportChangeCount
   }

@@ -1,5 +1,6 @@
 // The difference between two images from one broker's perspective. Unchanged topics are shared between images and skipped by
-// identity. A delta across several batches yields the same state as applying each in turn (REP-42).
+// identity. A delta across several batches yields the same state as applying each in turn (REP-42). A *standby* follows every partition
+// without being a replica.
 import { changedKeys } from '../../base/layered-map.ts'
 import type { NodeId } from '../../model/ids.ts'
 import {
@@ -35,7 +36,7 @@ export interface ImageDelta {
   /** Otherwise unchanged partitions on this broker whose topic configs changed. */
   readonly reconfiguredLocalPartitions: readonly PartitionDelta[]
   readonly reconfiguredTopics: readonly TopicImage[]
-  /** Brokers whose registration, URL or fencing changed. */
+  /** The brokers that are new, or whose entry has changed in any way. */
   readonly changedBrokerIds: readonly NodeId[]
 }
 

@@ -142,6 +142,7 @@ export const snapshotRecordSchema = union({
     metadataVersion: withOmittedFallback(metadataVersionSchema, 0),
     /** False in the snapshots of releases up to 0.4.0, which did not write `acceptedLoss`. */
     tracksAcceptedLoss: withOmittedFallback(boolean(), false),
+    // A lineage has the last entry of each Raft term, by which nodes detect that their histories differ.
     /** Of the log that the snapshot replaces. Releases up to 0.4.0 and a forced recovery write none. */
     lineage: optional(lineageSchema),
   }),

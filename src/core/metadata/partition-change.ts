@@ -5,7 +5,8 @@
 // KIP-966). Nothing has been committed since an ELR member left the ISR, so it still has every committed record. `electLongestLog` and
 // `electUnclean` are the last resorts, and the cause in their records warns of possible data loss.
 //
-// Every record raises the partition epoch. It also raises the leader epoch if the leader or the replicas change, or a reassignment ends.
+// Every record raises the partition epoch. It also raises the leader epoch if the leader or the replicas change, or a reassignment ends. An
+// *observer* is a replica that never joins the ISR, and the other replicas are *synchronous*.
 import type { NodeId } from '../../model/ids.ts'
 import {
   type ClusterImage,
@@ -106,7 +107,8 @@ export function changePartition(change: PartitionChange): PartitionChanged | nul
   const { elr, lastKnownElr } = computeElr(partition, { isr: [], minIsr, distrusted })
   const tails = change.droppedTails ?? partition.droppedTails
   const inElr = electFromElr({ replicas, elr, tails, mayLead: brokers.mayLead })
-  const isDeferred = change.comparesLogs === true && inElr?.longestTruncatedLog === null
+  const hasIntactCandidate = inElr?.longestTruncatedLog === null
+  const isDeferred = change.comparesLogs === true && hasIntactCandidate
   if (inElr !== null && !isDeferred) {
     const { leader, longestTruncatedLog } = inElr
     if (longestTruncatedLog === null) return electAsOnlyIsrMember(change, leader)

@@ -48,6 +48,7 @@ export function combinedReplicas(original: readonly NodeId[], target: readonly N
 /** What heartbeats say about the disks of the brokers. */
 export interface DiskTroubles {
   readonly isDiskFull: (brokerId: NodeId) => boolean
+  /** Whether the broker leaves its work to others, because its disk is much worse than theirs. */
   readonly isSidelined: (brokerId: NodeId) => boolean
 }
 

@@ -1,6 +1,9 @@
 // Compares the logs that the replicas of a leaderless partition have reported, so that the controller can elect the best one and tell what
 // the others would lose (ADR 67). A *survey* is the reports that the controller has collected. A log is *behind its objects* if it ends
 // before the partition's records in the object store, or contradicts them. As leader, it would be loaded from the store.
+//
+// An *observer* is a replica that never joins the ISR, and the other replicas are *synchronous*. A *standby* is a node that copies every
+// partition, but is no replica and has no vote.
 import {
   type BrokerEpoch,
   type IncarnationId,
@@ -35,7 +38,7 @@ export interface LogSurvey {
 }
 
 export interface ReplicaLog extends Pick<ReplicaOutcome, 'brokerId' | 'state' | 'isObserver'> {
-  /** null unless the state is `reported`. */
+  /** null unless the state is `reported`. The broker may instead be `down`, `starting`, up but `silent`, or find its log `unreadable`. */
   readonly log: LogReport | null
 }
 

@@ -1,4 +1,5 @@
-// How many replicas a topic should have, and how many it has (ADR 66). Observers are never counted.
+// How many replicas a topic should have, and how many it has (ADR 66). Only *synchronous* replicas count, and not the *observers*, which
+// never join the ISR.
 //
 // The *internal* topics are those of the coordinators: offsets, transactions and timers. Each has a factor of its own, which the brokers
 // report from their configurations, and where 0 stands for the default.

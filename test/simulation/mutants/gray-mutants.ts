@@ -52,8 +52,8 @@ export const GRAY_MUTANTS: readonly Mutant[] = [
     item: 'GRAY',
     edit: {
       file: 'src/core/metadata/decisions/decide-hand-over.ts',
-      text: 'Number(helps) >= minIsr',
-      replacement: 'Number(helps) >= 1',
+      text: 'Number(leaderCounts) >= minIsr',
+      replacement: 'Number(leaderCounts) >= 1',
     },
     killer: {
       kind: 'tests',

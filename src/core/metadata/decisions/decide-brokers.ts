@@ -55,7 +55,8 @@ export function decideRegisterBroker(
   checkHost(brokerId, host)
   checkMetadataVersion(context.image, { nodeId: brokerId, metadataVersion })
   const registered = context.image.brokers.get(brokerId)
-  // Release 0.6.0 admitted such a directory again, and then it stays.
+  // A standby copies every partition without being a replica. The directory of a removed one is refused, unless it is the registered one,
+  // because release 0.6.0 has admitted it again.
   if (
     context.image.standbys?.removedDirectoryIds.includes(directoryId) &&
     registered?.directoryId !== directoryId

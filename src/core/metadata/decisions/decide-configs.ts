@@ -3,6 +3,9 @@
 // and its `configs` also have the defaults.
 //
 // A config can change partitions, as `min.insync.replicas` does. The records of those changes are in the same metadata batch (ADR 13).
+//
+// The *old default* is the retention of seven days that a topic has if its configs lack `retention.ms`, as up to release 0.6.0. Unless the
+// cluster has a default, `withDefaultRetention` stores a placeholder for "no limit" on a topic that must not get the old default.
 import { printableLine } from '../../../base/display.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { checkGroupId } from '../../../model/group-names.ts'
@@ -81,7 +84,7 @@ interface AlterConfigs {
 
 /**
  * Returns the metadata records for the change. A request to add the key index is not applied yet: it starts a check of the topic's keys
- * (`keyCheck`). The rules are enforced on the `eventual` configs, which the topic has once that check has passed.
+ * (`deferKeyIndex`). The rules are enforced on the `eventual` configs, which the topic has once that check has passed.
  */
 export function decideAlterTopicConfigs(
   context: DecisionContext,
@@ -92,7 +95,6 @@ export function decideAlterTopicConfigs(
     requested: changedConfigs(topic.overrides, request.changes, checkTopicConfigValue),
     namesKeyIndex: request.changes.some(({ name }) => name === KEY_INDEX),
   })
-  const keyCheck = deferred.records
   const defaults = topicDefaultsOf(context.image)
   const resolve = configResolver(defaults)
   // A topic that has the old default keeps it through other changes, but no change gives it to a topic.
@@ -110,14 +112,14 @@ export function decideAlterTopicConfigs(
     after: { ...eventual, configs: resolve(eventual) },
   })
   if (request.validateOnly) return decisionOf(context, [])
-  if (isSameConfigs(topic.overrides, overrides)) return decisionOf(context, keyCheck)
+  if (isSameConfigs(topic.overrides, overrides)) return decisionOf(context, deferred.records)
   const detail =
     describeChanges(ownConfigs(topic.overrides, defaults), ownConfigs(overrides, defaults), 'the default') ||
     'retention.ms to no limit'
   const configs = resolve({ name: topic.name, overrides })
   const cause = causeOf(context, 'configs-changed', `an operator changed ${detail}`)
   return decisionOf(context, [
-    ...keyCheck,
+    ...deferred.records,
     ...(isTiered(topic.configs) && !isTiered(configs) ? dropObjects(topic) : []),
     { type: 'topic-configs-changed', topicId: topic.topicId, configs: toConfigList(overrides), cause },
     ...reconfigurePartitions({ before: topic, after: { ...topic, overrides, configs }, cause }),
@@ -314,6 +316,7 @@ export function recordsForNewDefaults(
   const cause = causeOf(context, 'configs-changed', 'a topic default changed')
   const oldDefaults = topicDefaultsOf(context.image)
   const isRetentionToggled = hasRetentionDefault(defaults) !== hasRetentionDefault(oldDefaults)
+  // The placeholders are renewed when the cluster gains or loses its default retention, and where a topic would get the old default.
   const overridesOf = (topic: TopicImage): ConfigMap =>
     isRetentionToggled || (!expiresByOldDefault(topic.configs) && expiresByOldDefault(resolve(topic)))
       ? withDefaultRetention(

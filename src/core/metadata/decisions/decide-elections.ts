@@ -3,6 +3,9 @@
 // An unclean election must be requested explicitly, and is recorded as possible data loss (ADR 67). It usually takes two requests, and each
 // begins with a *survey*, in which the replicas describe their logs. The first request returns a plan: the replica to elect, and what each
 // other replica would lose. The second carries out the plan that the operator has accepted, unless the loss has grown meanwhile.
+//
+// An *observer* is a replica that never joins the ISR, and the other replicas are *synchronous*. A *standby* is a node that copies every
+// partition, but is no replica and has no vote.
 
 import { plural, withOptions } from '../../../base/display.ts'
 import { type ErrorName, VltavaError } from '../../../model/errors.ts'
@@ -79,7 +82,9 @@ export function decideElectLeaders(
 ): Decision<ElectLeadersResult> {
   const { image } = context
   const topic = topicNamed(image, checkExistingTopicName(request.topic))
-  if ((request.election === 'replica') !== (request.replica !== null) && request.election !== 'unclean') {
+  const lacksReplica = request.election === 'replica' && request.replica === null
+  const hasNeedlessReplica = request.election === 'preferred' && request.replica !== null
+  if (lacksReplica || hasNeedlessReplica) {
     throw invalidRequest(
       'A replica must be named to elect it, and must not be named to elect the preferred one.',
     )
@@ -217,9 +222,11 @@ export function* selectPartitions(
     if (missing !== undefined)
       throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', noSuchPartitionMessage(topic, missing))
     if (after !== null && topic.name < after.topic) continue
-    for (const partition of topic.partitions.slice(topic.name === after?.topic ? after.partition + 1 : 0))
-      if (named?.has(partition.partition) ?? (name !== null || partition.leader === null))
-        yield { topic, partition }
+    const firstIndex = topic.name === after?.topic ? after.partition + 1 : 0
+    for (const partition of topic.partitions.slice(firstIndex)) {
+      const isSelected = named ? named.has(partition.partition) : name !== null || partition.leader === null
+      if (isSelected) yield { topic, partition }
+    }
   }
 }
 

@@ -1,5 +1,8 @@
 // Replaces a live leader whose disk is full, stalled or slow, or which too few followers can reach. Leadership moves only to an eligible
 // replica that can do better, so it does not flap while conditions stay the same.
+//
+// A broker whose disk is much worse than those of its peers reports itself as *sidelined*, with a fault. `faultRank` orders the faults,
+// from 0 for a good disk to the highest for a stalled one.
 
 import type { NodeId } from '../../../model/ids.ts'
 import { faultRank } from '../../../model/vitals.ts'
@@ -87,11 +90,12 @@ function leaderHandoverRecord(context: DecisionContext, handover: HandoverContex
   if (partition.leader === null) return null
   const alive = nonObserverReplicas(partition).filter(brokerEligibility(context.image).mayLead)
   const recordFor = (trouble: Trouble | null): MetadataRecord | null =>
-    trouble && recordOfHandover(context, handover, { alive, trouble })
+    trouble && electSuccessor(context, handover, { alive, trouble })
   return recordFor(diskTrouble(partition.leader, handover.health)) ?? recordFor(linkTrouble(alive, handover))
 }
 
-function recordOfHandover(
+/** Elects the best successor that would have min.insync.replicas usable replicas; null if there is none. */
+function electSuccessor(
   context: DecisionContext,
   handover: HandoverContext,
   { alive, trouble }: { readonly alive: readonly NodeId[]; readonly trouble: Trouble },
@@ -104,9 +108,9 @@ function recordOfHandover(
   const minIsr = minIsrOf(partition)
   const successor = successors(alive.filter(trouble.isUsable), handover).find((one) => {
     // A leader that is cut off still has a good disk, so it counts. One with a bad disk does not, or the hand-over would gain nothing.
-    const helps =
+    const leaderCounts =
       trouble.canFollow(one.brokerId) && trouble.isUsable(leader) && !one.reachable.includes(leader)
-    return one.reachable.length + Number(helps) >= minIsr
+    return one.reachable.length + Number(leaderCounts) >= minIsr
   })
   if (successor === undefined) return null
   const { reachable } = successor
@@ -145,6 +149,7 @@ function diskTrouble(leader: NodeId, health: BrokerHealth): Trouble | null {
   }
 }
 
+/** A leader has trouble with its links if followers are cut off from it, and too few replicas are left to commit. */
 function linkTrouble(
   alive: readonly NodeId[],
   { target, health, minIsrOf }: HandoverContext,
@@ -152,16 +157,16 @@ function linkTrouble(
   const leader = target.partition.leader!
   const lost = nonObserverReplicas(target.partition).filter((id) => health.isCutOffFrom(id, leader))
   if (lost.length === 0) return null
-  const isShut = health.takesNoConnections(leader)
+  const takesNoConnections = health.takesNoConnections(leader)
   const usable = alive.filter((brokerId) => !health.isDiskFull(brokerId) && !lost.includes(brokerId))
   // With min.insync.replicas=1, a leader could commit alone. But clients will hardly reach one that no follower reaches.
-  if (usable.length >= Math.max(minIsrOf(target.partition), isShut ? 2 : 1)) return null
+  if (usable.length >= Math.max(minIsrOf(target.partition), takesNoConnections ? 2 : 1)) return null
   return {
     isUsable: (brokerId) => takesRecords(brokerId, health),
     canFollow: (successor) =>
-      isShut && takesRecords(leader, health) && !health.cannotReach(leader, successor),
+      takesNoConnections && takesRecords(leader, health) && !health.cannotReach(leader, successor),
     describe: (successor, others) =>
-      isShut
+      takesNoConnections
         ? `broker ${leader} runs, but takes no connections from brokers ${health.witnessesAgainst(leader).join(', ') || lost.join(', ')}`
         : `broker ${leader} has lost its links to ${lost.join(', ')}, and broker ${successor} reaches ${others.join(', ')}`,
   }

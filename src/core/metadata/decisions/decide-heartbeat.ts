@@ -145,6 +145,7 @@ interface HeartbeatContext {
  * - A replica whose log is missing or has an unknown end leaves the ISR and ELR; electing it would lose acknowledged records.
  * - A replica with a corrupt range leaves the ISR if another member can lead.
  * - A newly unfenced broker is elected for leaderless partitions where it is eligible (but see eligible-replicas.ts).
+ * - Where crash recovery has truncated the log of an eligible replica, the metadata notes its new end in `droppedTails`.
  */
 function partitionChanges(
   context: DecisionContext,
@@ -172,29 +173,30 @@ function partitionChanges(
     const { partition, topic } = target
     if (!partition.replicas.includes(brokerId)) continue
     const isOffline = offline.get(topic.topicId)?.has(partition.partition) === true
-    const isReplaced =
+    const leavesForDamage =
       !isOffline &&
       partition.isr.includes(brokerId) &&
       damaged.get(topic.topicId)?.has(partition.partition) === true &&
       partition.isr.some((member) => member !== brokerId && brokers.mayLead(member))
-    const isElected = unfencesBroker && partition.leader === null
+    const mayBeElected = unfencesBroker && partition.leader === null
     const tail = isOffline ? null : reportedTail(target)
-    // Skip the partitions that stay as they are. An offline log matters only if its replica is in the ISR or the ELR. Any other log matters
-    // if it is damaged and another replica takes over, if the broker may be elected, or if crash recovery has truncated it.
-    if (isOffline ? !isInIsrOrElr(partition, brokerId) : !isReplaced && !isElected && tail === null) continue
+    const mayChange = isOffline
+      ? isInIsrOrElr(partition, brokerId)
+      : leavesForDamage || mayBeElected || tail !== null
+    if (!mayChange) continue
     const changed = changePartition({
       ...target,
       droppedTails:
         tail === null ? partition.droppedTails : withTruncatedLogEnd(partition.droppedTails, tail),
-      brokers: isReplaced
+      brokers: leavesForDamage
         ? brokerEligibilityWithOverride(context.image, { brokerId, serves: false, mayLead: false })
         : brokers,
-      comparesLogs: isElected && needsComparison(context, partition, heartbeat),
+      comparesLogs: mayBeElected && needsComparison(context, partition, heartbeat),
       // A distrusted replica leaves both the ISR and the ELR.
       distrusted: isOffline ? [brokerId] : [],
       cause: isOffline
         ? offlineCause
-        : isReplaced
+        : leavesForDamage
           ? damagedCause
           : tail !== null
             ? truncationCause(context, tail)
@@ -214,11 +216,11 @@ function needsComparison(context: DecisionContext, partition: PartitionImage, he
   if (awaitsComparison(image, partition)) return true
   const { brokerId, brokerEpoch, uncleanStart, isIncarnationRunning } = heartbeat
   if (uncleanStart !== true || image.brokers.get(brokerId)!.unfencedEpoch === brokerEpoch) return false
-  const isWitness = (id: NodeId): boolean => {
+  const isOtherRunningReplica = (id: NodeId): boolean => {
     const other = image.brokers.get(id)
     return id !== brokerId && other !== undefined && isIncarnationRunning?.(other.incarnationId) === true
   }
-  return partition.replicas.some(isWitness)
+  return partition.replicas.some(isOtherRunningReplica)
 }
 
 /**

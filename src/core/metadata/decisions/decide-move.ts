@@ -7,8 +7,10 @@
 // 3. The targets get votes, and then the former nodes lose theirs.
 // 4. The former nodes become standbys.
 //
-// A synchronous replica is one that is no observer. A cordoned broker gets no new replicas. Auto-join is how the active controller gives a
-// new controller a vote without an operator. `observerId` is the id of the active controller itself.
+// A *standby* is a node that copies every partition, but is no replica and has no vote. Its *consistent point* is the latest state of all
+// partitions to which a recovery could take its logs back. An *observer* is a replica that never joins the ISR, and the other replicas are
+// *synchronous*. A cordoned broker gets no new replicas. Auto-join is how the active controller gives a new controller a vote without an
+// operator.
 
 import { operand } from '../../../base/display.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -27,6 +29,7 @@ import {
   isStandbyNode,
   nonObserverReplicas,
   ordinaryBrokers,
+  type PartitionImage,
   partitionNameOf,
   partitionsOf,
   sameOrder,
@@ -90,8 +93,10 @@ export function partitionsToCopy(
   image: ClusterImage,
   targets: readonly NodeId[],
 ): readonly TopicAndPartitionImage[] {
-  if (ordinaryBrokers(image).every(({ brokerId, cordoned }) => cordoned !== targets.includes(brokerId)))
-    return []
+  const hasBegun = ordinaryBrokers(image).every(({ brokerId, cordoned }) =>
+    targets.includes(brokerId) ? !cordoned : cordoned,
+  )
+  if (hasBegun) return []
   const ordinary = targets.filter((id) => !isStandbyNode(image, id))
   return [...partitionsOf(image)].filter(({ partition }) =>
     ordinary.some((id) => !partition.replicas.includes(id)),
@@ -154,26 +159,35 @@ function addTargets(
     if (image.brokers.get(brokerId)!.cordoned !== cordoned)
       records.push({ type: 'broker-cordon-changed', brokerId, cordoned, cause })
   }
-  for (const { topic, partition, synchronous, observers: observing } of plan) {
-    const added = synchronous.filter((id) => !settledSynchronous(partition).includes(id))
-    if (added.length === 0 && observing.every((id) => partition.replicas.includes(id))) continue
-    // An observer that becomes synchronous counts as added, so that min.insync.replicas does not wait for it.
-    const original = (partition.reassignment?.original ?? partition.replicas).filter(
-      (id) => !added.includes(id),
-    )
-    const target = combinedReplicas([...synchronous, ...observing], partition.replicas)
-    const observers = [...partition.observers.filter((id) => formers.includes(id)), ...observing]
-    const replicas = combinedReplicas(original, target)
-    const state = {
-      ...partition,
-      replicas,
-      observers,
-      reassignment: { ...partition.reassignment, original, target },
-    }
+  for (const moved of plan) {
+    const state = withTargetsAdded(moved, formers)
+    if (state === null) continue
+    const { topic, partition } = moved
     const started = maybeCompleteReassignment({ partition, brokers: brokerEligibility(image) }, state)
     records.push(changeRecordIfDifferent({ topic, partition, cause }, started)!)
   }
   return records.length === 0 ? null : { stage: 'partitions', records }
+}
+
+/**
+ * The partition with a reassignment that adds its planned replicas and removes none; null if it needs none. For example, a move from the
+ * nodes [1, 2] to [4, 5] reassigns it from [1, 2] to [4, 5, 1, 2].
+ */
+function withTargetsAdded(planned: MovedPartition, formers: readonly NodeId[]): PartitionImage | null {
+  const { partition } = planned
+  const newSynchronous = planned.synchronous.filter((id) => !settledSynchronous(partition).includes(id))
+  if (newSynchronous.length === 0 && planned.observers.every((id) => partition.replicas.includes(id)))
+    return null
+  // An observer that becomes synchronous is left out of `original`, so that min.insync.replicas does not wait for it.
+  const before = partition.reassignment?.original ?? partition.replicas
+  const original = before.filter((id) => !newSynchronous.includes(id))
+  const target = combinedReplicas([...planned.synchronous, ...planned.observers], partition.replicas)
+  return {
+    ...partition,
+    replicas: combinedReplicas(original, target),
+    observers: [...partition.observers.filter((id) => formers.includes(id)), ...planned.observers],
+    reassignment: { ...partition.reassignment, original, target },
+  }
 }
 
 /** Step 2, for the partitions whose targets are in sync and undamaged. */
@@ -211,7 +225,7 @@ function whyPartitionWaits(
 
 /** Step 3. Raft changes one voter at a time, and refuses a change that would leave no responsive majority. */
 function moveVotes(context: DecisionContext, { targets, formers, facts: { quorum } }: Move): Step | null {
-  const { image, observerId } = context
+  const { image, observerId: activeControllerId } = context
   const voting = quorum.controllers.filter((one) => hasVote(image, one))
   const newcomer = targets.find((id) => !voting.some(({ nodeId }) => nodeId === id))
   const isResponsive = (id: NodeId): boolean => voting.some((one) => one.nodeId === id && one.isCaughtUp)
@@ -224,7 +238,7 @@ function moveVotes(context: DecisionContext, { targets, formers, facts: { quorum
   if (leaving === undefined) return null
   // An active controller that removes itself leaves the cluster without one for an election timeout.
   const successor = targets.find(isResponsive)
-  if (formers.includes(observerId) && successor !== undefined)
+  if (formers.includes(activeControllerId) && successor !== undefined)
     return { stage: 'votes', nextControllerId: successor }
   if (newcomer === undefined && !targets.every(isResponsive)) {
     const lagging = targets.find((id) => !isResponsive(id))
@@ -238,6 +252,7 @@ function moveVotes(context: DecisionContext, { targets, formers, facts: { quorum
  * for cordoned standbys. So it does not wait for a new standby that is making its first copy.
  */
 function makeStandbys(context: DecisionContext, { formers, facts }: Move): Step {
+  // A step reports the progress before its records, and the stage 'points' begins only once the former nodes are standbys.
   if (formers.length > 0) return { stage: 'votes', records: addStandbyRecords(context, formers) }
   const awaited = facts.standbys.find(
     ({ nodeId, state, pointAgeMs }) =>

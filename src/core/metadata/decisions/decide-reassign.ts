@@ -1,5 +1,6 @@
 // Starts, replaces, cancels and completes partition reassignments, and rejects any that could lose records or leave too few replicas. A
-// cordoned broker takes no new replicas, and a drain is the set of reassignments that moves its replicas away.
+// cordoned broker takes no new replicas, and a drain is the set of reassignments that moves its replicas away. An *observer* is a replica
+// that never joins the ISR, and the other replicas are *synchronous*.
 import type { DiskRoom } from '../../../model/disk-space.ts'
 import type { Tally } from '../../../model/even-shares.ts'
 import type { MetadataOffset, NodeId, PartitionIndex, TopicId, TopicPartition } from '../../../model/ids.ts'
@@ -149,11 +150,11 @@ function reassign(
     detail: `${label}: ${problem}`,
   })
   const bytes = neededBytes(context, target)
-  const small = replicas.find((id) => !partition.replicas.includes(id) && !room.fits(id, bytes))
+  const tooFull = replicas.find((id) => !partition.replicas.includes(id) && !room.fits(id, bytes))
   const problem =
     invalidAssignmentReason(context, { ...target, replicas, replicaCounts }) ??
     lastIntactCopyReason(context.image, { ...target, replicas }, isKnownDamaged) ??
-    (small === undefined ? null : `a new replica ${room.lackText([small], bytes)}.`)
+    (tooFull === undefined ? null : `a new replica ${room.lackText([tooFull], bytes)}.`)
   if (problem !== null) return refuse(problem)
   const original = reassignment?.original ?? partition.replicas
   const kept = combinedReplicas(original, replicas)
@@ -216,7 +217,8 @@ export function changeThrottle(
 
 /**
  * Whether a reassignment in progress may get another target. As a rule it must be cancelled first, so that two operators or tools do not
- * undo each other's moves unawares. But a move must not become a dead end by waiting for a broker that never returns.
+ * undo each other's moves unawares. But a move must not become a dead end. So it may if the new target leaves out a fenced broker of the
+ * old one, or if a cancellation would be refused.
  */
 function mayReplace(
   image: ClusterImage,
@@ -384,12 +386,11 @@ function dropsOnlyCordonedReplicas(
 
 /**
  * An operator can change a topic's replication factor just by reassigning its partitions. This records that choice in the topic's
- * `replication`: `requested` is the factor that somebody chose, and `target` is the factor of a change in progress. Otherwise the
- * controller would undo the reassignments, and the health check would take a deliberately lower factor for an accident.
- *
- * The record, if any, that updates the topic's `replication` after an operator's reassignments. A reassignment to fewer replicas requests
- * that factor, unless it only drops cordoned brokers. A change of the factor that is in progress ends if the operator reassigns a partition
- * to another factor, or cancels one of the change's reassignments.
+ * `replication`. Otherwise the controller would undo the reassignments, and the health check would take a deliberately lower factor for an
+ * accident.
+ * - `requested` is the factor that somebody chose. A reassignment to fewer replicas sets it, unless it only drops cordoned brokers.
+ * - `target` is the factor of a change in progress. That change ends if the operator reassigns a partition to another factor, or cancels
+ *   one of the change's reassignments.
  * @param after the topic with the reassignments applied
  */
 function recordsOfOperatorsChoice(context: DecisionContext, after: TopicImage): MetadataRecord[] {
@@ -397,14 +398,14 @@ function recordsOfOperatorsChoice(context: DecisionContext, after: TopicImage): 
   const before = image.topics.get(after.topicId)!
   const previous = before.replication ?? { requested: null, target: null }
   let { requested, target } = previous
-  // A partition's *settled* factor is the one that it has once its reassignment ends. `fewest` is the lowest of all partitions, and
-  // `lowest` the lowest to which the operator has just chosen to reduce one.
-  let fewest = Number.POSITIVE_INFINITY
-  let lowest = Number.POSITIVE_INFINITY
+  // A partition's *settled* factor is the one that it has once its reassignment ends. `minSettled` is the lowest of all partitions, and
+  // `reducedTo` the lowest to which the operator has just chosen to reduce one.
+  let minSettled = Number.POSITIVE_INFINITY
+  let reducedTo = Number.POSITIVE_INFINITY
   for (const partition of after.partitions) {
     const old = before.partitions[partition.partition]!
     const factor = settledReplicationFactor(partition)
-    fewest = Math.min(fewest, factor)
+    minSettled = Math.min(minSettled, factor)
     if (factor === settledReplicationFactor(old)) continue
     // The operator has cancelled or replaced a reassignment. One that only added replicas is taken for a step of the change in progress.
     if (old.reassignment !== null) {
@@ -415,12 +416,14 @@ function recordsOfOperatorsChoice(context: DecisionContext, after: TopicImage): 
     const replicas = partition.reassignment?.target ?? partition.replicas
     if (isLower && dropsOnlyCordonedReplicas(image, old.replicas, replicas)) continue
     if (factor !== target) target = null
-    if (isLower && !mayEndMoveInTwoSteps(before, old)) lowest = Math.min(lowest, factor)
+    if (isLower && !mayEndMoveInTwoSteps(before, old)) reducedTo = Math.min(reducedTo, factor)
   }
   // If no change is in progress, a reduction lowers the requested factor, or sets one. Without a reduction, a requested factor rises once
   // every partition has more replicas than that.
-  if (Number.isFinite(lowest)) requested = target === null ? Math.min(lowest, requested ?? lowest) : requested
-  else if (requested !== null && target === null) requested = Math.max(requested, fewest)
+  if (target === null) {
+    if (Number.isFinite(reducedTo)) requested = Math.min(reducedTo, requested ?? reducedTo)
+    else if (requested !== null) requested = Math.max(requested, minSettled)
+  }
   if (requested === previous.requested && target === previous.target) return []
   const cause = causeOf(context, 'operator', `an operator reassigned partitions of ${after.name}`)
   // A change that goes on keeps its throttle.

@@ -42,7 +42,8 @@ export function decideReplicaRole(
       `Broker ${brokerId} is none of the replicas [${partition.replicas.join(', ')}] of ${partitionNameOf(target)}.`,
     )
   }
-  if ((role === 'observer') === partition.observers.includes(brokerId)) return decisionOf(context, [])
+  const currentRole: ReplicaRole = partition.observers.includes(brokerId) ? 'observer' : 'voter'
+  if (role === currentRole) return decisionOf(context, [])
   if (partition.reassignment !== null) {
     const { original, target: wanted } = partition.reassignment
     throw new VltavaError(

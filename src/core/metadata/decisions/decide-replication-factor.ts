@@ -4,6 +4,10 @@
 //
 // A step only starts ordinary reassignments, called moves here, so it is as safe as they are (ADR 17). It depends only on the metadata and
 // on heartbeats, so any active controller can take the next step.
+//
+// An *observer* is a replica that never joins the ISR, and the other replicas are *synchronous*. The factor counts only the latter. A
+// partition's *settled* factor is the one that it has once its move, if any, has ended. A *sidelined* broker leaves its work to others,
+// because its disk is much worse than theirs.
 
 import { operand } from '../../../base/display.ts'
 import { valuesWhere } from '../../../base/layered-map.ts'
@@ -279,7 +283,6 @@ function isBeingChanged({ replication }: TopicImage): boolean {
 
 /**
  * The replication factor to aim for now. Automatic growth never lowers the factor, and settles for as many replicas as there are brokers.
- * The settled factor is the one that the partition has once its reassignment, if any, has ended.
  */
 function goalOf(
   image: ClusterImage,
@@ -300,6 +303,7 @@ function goalOf(
   return Math.max(current, Math.min(expected, reachable, REPLICAS_MAX - partition.observers.length))
 }
 
+/** Collects the records of one step, and counts the replicas and the disk space that its moves give to each broker. */
 class Step {
   readonly records: MetadataRecord[] = []
   readonly #context: DecisionContext

@@ -1,4 +1,6 @@
-// Adds, removes and promotes standbys (ADR 111). A standby is in no list of replicas, so no election, reassignment or ISR can name it.
+// Adds, removes and promotes standbys (ADR 111). A *standby* is a node, usually in another region, that copies every partition and has no
+// vote. It is in no list of replicas, so no election, reassignment or ISR can name it. An *observer* is a replica that never joins the ISR,
+// and the other replicas are *synchronous*.
 import { VltavaError } from '../../../model/errors.ts'
 import type { IncarnationId, NodeId } from '../../../model/ids.ts'
 import { REPLICAS_MAX, STANDBYS_MAX } from '../../../model/limits.ts'

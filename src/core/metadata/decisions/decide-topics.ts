@@ -83,7 +83,7 @@ export function decideCreateTopic(context: PlacementContext, request: CreateTopi
   return decision
 }
 
-/** For internal topics, whose names `decideCreateTopic` rejects. */
+/** Builds the records of any new topic. It checks neither the name nor the rules about configs, so it also serves the internal topics. */
 function createWithoutNameCheck(context: PlacementContext, request: CreateTopic): Decision<TopicCreated> {
   const { image, random } = context
   const { name, partitions: totalPartitionsCount, assignments } = request
@@ -99,7 +99,7 @@ function createWithoutNameCheck(context: PlacementContext, request: CreateTopic)
   }
   const observersCount = request.observers ?? 0
   const defaults = defaultsForTopic(topicDefaultsOf(image), name)
-  const configs = withDefaultRetention({ name, overrides: checkTopicConfigs(request.configs) }, defaults)
+  const overrides = withDefaultRetention({ name, overrides: checkTopicConfigs(request.configs) }, defaults)
   // A chosen factor is recorded as the owner's request. That of an internal topic is not: it comes from a broker setting, which stays in
   // force and may be raised later.
   const isChosen = (request.replicationFactor !== null || Boolean(assignments)) && !isCoordinatorTopic(name)
@@ -112,7 +112,7 @@ function createWithoutNameCheck(context: PlacementContext, request: CreateTopic)
     observersCount,
   }
   const replicationFactor = assignments?.[0]?.length ?? checkedReplicationFactor(context, wanted)
-  const config = topicConfigOf(configResolver(defaults)({ name, overrides: configs }))
+  const config = topicConfigOf(configResolver(defaults)({ name, overrides }))
   const placed = chooseReplicas(context, assignments, {
     topic: name,
     totalPartitionsCount,
@@ -126,7 +126,7 @@ function createWithoutNameCheck(context: PlacementContext, request: CreateTopic)
   const synced = config.flushMessages === 1
   const chosen = isChosen && { requestedReplicationFactor: replicationFactor }
   const records: MetadataRecord[] = [
-    { type: 'topic-created', topicId, name, configs: toConfigList(configs), ...chosen },
+    { type: 'topic-created', topicId, name, configs: toConfigList(overrides), ...chosen },
   ]
   for (const [partition, replicas] of placed.entries()) {
     records.push(
@@ -241,7 +241,7 @@ interface CreatePartitions {
 
 /**
  * The request's `partitions` is the new total, so a repeated request changes nothing. New partitions get as many replicas and observers as
- * partition 0, and fill up the topic's shares.
+ * partition 0.
  */
 export function decideCreatePartitions(
   context: PlacementContext,

@@ -8,6 +8,9 @@
 // an unclean stop, and when a broker reports a *conflict*: a leader lacks records that another replica has (ADR 92). Such an election
 // accepts no loss, so it permits no replica to discard a committed record. A pending comparison needs no record of its own: a partition
 // awaits one while it has no leader although an ELR member could lead.
+//
+// An *observer* is a replica that never joins the ISR, and becomes a *synchronous* one if it is elected. A *standby* is a node that copies
+// every partition, but is no replica and has no vote.
 import { valuesWhere } from '../../../base/layered-map.ts'
 import { type LeaderEpoch, type NodeId, type Offset, partitionKey } from '../../../model/ids.ts'
 import type { LogConflict, LogReport } from '../../../model/unclean-election.ts'
@@ -241,6 +244,11 @@ interface ComparedLogs {
  * An ELR member is intact unless crash recovery has cut off the end of its log (`droppedTails`). A replica is distrusted once another log,
  * the witness, proves that it lacks committed records. A log's `refusedLeader` is the last leader, if that replica has found that the
  * leader lacks such records.
+ *
+ * The first of these cases applies:
+ * 1. An intact ELR member that is not distrusted can lead. It wins, unless another log continues its log, or has the valid log start.
+ * 2. Some other ELR member is not distrusted. The ordinary election decides.
+ * 3. Once no further report is awaited, the most recent log wins among those that are not distrusted and contain all logs of the ELR.
  * @returns null if nothing can change yet
  */
 function electByComparison(

@@ -1,5 +1,5 @@
 // Changes the voters of the controller quorum, one at a time. Raft checks that a change is safe when its records are proposed. A vote
-// belongs to a node id together with a data directory.
+// belongs to a node id together with a data directory. A *standby* node, which only keeps a copy of the cluster's data, never gets one.
 //
 // *Auto-join* gives a *learner*, a controller that follows the Raft log without a vote, its vote without an operator (ADR 65). A node that
 // has lost its disk takes two steps: its lost directory is removed from the voters, and then its new directory is added. Each step is one

@@ -57,7 +57,7 @@ export function decideBackupChange(
 
 /**
  * Whether the change must also request a check of all objects in the store. It must if the backup completes, and a check was requested
- * after its cut, as after damage. That check has not seen this backup.
+ * after the backup had fixed its end offsets, as after damage. That check has not seen this backup.
  */
 function needsCheck({ storeCheck }: ClusterImage, { manifest }: BackupState, change: BackupChange): boolean {
   return change.type === 'complete' && storeCheck.requestedAt > manifest!.metadataOffset

@@ -1,5 +1,5 @@
-// How many more replicas a broker can take: below its limit of replicas, and within the room on its disk. Every decision that gives a
-// broker a replica checks that here.
+// How many more replicas a broker can take: below its limit of replicas, and within its *room*, the free disk space that new replicas may
+// take. The decisions that place replicas count them with this file.
 import { tally } from '../../../base/layered-map.ts'
 import { type DiskReport, DiskRoom } from '../../../model/disk-space.ts'
 import { type ErrorName, VltavaError } from '../../../model/errors.ts'
@@ -29,6 +29,7 @@ export interface ClusterCapacity {
   /** The free space of the brokers, and the sizes of the partitions that were measured for this command. */
   readonly disks?: DiskFacts | undefined
 }
+
 /** What the active controller knows about the disks of the brokers. */
 export interface DiskFacts {
   /** The latest report of a broker; undefined if its free space is unknown. */

@@ -1,7 +1,7 @@
 // Chooses the replicas of existing partitions: for another replication factor, or for a move of the cluster.
 //
-// A move takes the whole cluster from its former nodes to the targets, which are usually in another region (ADR 116). A synchronous replica
-// is one that is no observer, and a cordoned broker is one that gets no new replicas.
+// A move takes the whole cluster from its former nodes to the targets, which are usually in another region (ADR 116). An *observer* is a
+// replica that never joins the ISR, and the others are *synchronous*. A cordoned broker gets no new replicas.
 
 import { operand } from '../../../base/display.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -144,7 +144,7 @@ function factorAfterMove(
 
 /**
  * Chooses one partition's replicas among the targets. It keeps the synchronous replicas that are there already, and adds further ones from
- * the targets with room (`free`) and from those that are observers of the partition.
+ * the targets that are below their replica limit (`free`), and from those that are observers of the partition.
  */
 function place(
   placement: Placement,

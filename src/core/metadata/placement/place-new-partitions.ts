@@ -7,6 +7,10 @@
 // 5. It has the fewest replicas of the topic, and then the fewest of all topics.
 // 6. It shares the fewest of the new partitions with the other replicas. So the load of a broker that fails or leaves goes to many.
 // 7. It is next on the ring of brokers, from a random start. So on equal brokers the result is a round-robin, as in Kafka.
+//
+// The *ring* lists the brokers so that racks or hosts alternate, and a *lap* is one round of it. A *lane* is a small section of it whose
+// brokers replicate only among themselves. A *sidelined* broker leaves its work to others, because its disk is much worse than theirs. An
+// *observer* is a replica that never joins the ISR, and the other replicas are *synchronous*.
 import type { Random } from '../../../base/random.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { choose, evenOut, type Shares, Tally } from '../../../model/even-shares.ts'
@@ -99,6 +103,7 @@ export function placeNewPartitions(context: Context, wanted: NewPartitions, shar
     placed = placeAll({ ...placement, lanes: [] }, (id) => -free(id))
   }
   const { replicationFactor, first, distance, existing } = placement
+  // Choose a leader for each partition, and then even out those choices. `shares` counts them anew as the final lists are built.
   const leaders = placed.map((all, i) => {
     const inTurn = rotated(ring, first + (existing?.count ?? 0) + i)
     const synchronous = all.slice(0, replicationFactor)
@@ -162,12 +167,17 @@ function evenCost({ topic, ring, replicas }: Placement): (brokerId: NodeId) => n
   }
 }
 
+/**
+ * Picks the brokers of each partition twice: from the whole ring, and from each lane. The cheapest lane wins, if one is below the limits
+ * and spreads the partition as well as the whole ring does.
+ */
 function placeAll(placement: Placement, cost: (brokerId: NodeId) => number): Assignments {
   const { topic, ring, lanes, topology, replicationFactor, first, distance, free } = placement
   const crowdingOf = (ids: readonly NodeId[]): string =>
     `${totalCrowding(topology, ids.slice(0, replicationFactor))} ${totalCrowding(topology, ids)}`
   const costOf = (ids: readonly NodeId[]): number => ids.reduce((sum, id) => sum + cost(id), 0)
   const placed: (readonly NodeId[])[] = []
+  // Counts the new partitions that two brokers share. The id of the one stands in for the name of a topic.
   const pairs = new Tally()
   for (
     let partition = placement.existing?.count ?? 0;

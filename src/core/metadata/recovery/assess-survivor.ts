@@ -1,5 +1,8 @@
 // A forced recovery (`vltava cluster recover`) restarts a cluster that has lost its quorum from one node, the survivor (ADR 68). This file
 // works out what the recovery keeps and loses of each partition, from the survivor's metadata and logs alone.
+//
+// A *standby* is a node that copies every partition without being a replica. Its *point* is the latest consistent state of all partitions
+// that it has in full.
 import { VltavaError } from '../../../model/errors.ts'
 import {
   type LeaderEpoch,

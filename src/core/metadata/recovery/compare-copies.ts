@@ -1,6 +1,9 @@
 // A forced recovery restarts a cluster from one node, and gives up whatever that node lacks (ADR 68). So it first asks the other nodes that
 // still run for their copy: where their metadata and their logs end. This file compares each copy with this node's, and detects a recovery
 // that this node has missed. Either can be a reason to refuse. Each recovery of a cluster has the next generation number.
+//
+// A *standby* is a node that copies every partition without being a replica. Its *point* is the latest consistent state of all partitions
+// that it has in full. A *lineage* sums up a metadata log by the last entry of each Raft term.
 import { type NodeId, partitionKey } from '../../../model/ids.ts'
 import { type Lineage, lacksPosition, lastPositionOf } from '../../../model/metadata-lineage.ts'
 import { type Copy, generationOf, type LogEnd, type Refusal } from '../../../model/recovery.ts'
@@ -77,11 +80,12 @@ export function compareCopy(
   const offsetsOnlyThere = offsetsBeyond(there, here)
   const offsetsOnlyHere = offsetsBeyond(here, there)
   const hasLaterMetadata = (copy.metadataOffset ?? -1) > image.metadataOffset
+  const isAhead = offsetsOnlyThere > 0 || (hasLaterMetadata && offsetsOnlyHere === 0)
   const ifAhead = offsetsOnlyHere === 0 ? 'better' : 'mixed'
   return {
     nodeId,
     isStandby: copy.isStandby,
-    verdict: offsetsOnlyThere > 0 || (hasLaterMetadata && offsetsOnlyHere === 0) ? ifAhead : 'no-better',
+    verdict: isAhead ? ifAhead : 'no-better',
     isRecoverable: copy.metadataOffset !== null,
     pointAtMs: copy.pointAtMs,
     offsetsOnlyThere,

@@ -2,7 +2,8 @@
 // exception is a node that it lists as a standby, which is told the new voters and rejoins. This file has the decisions of both sides:
 // which standbys a starting node asks, what a node of the recovered cluster answers, and which answer the starting node follows.
 //
-// A recovery's *generation* counts the recoveries of the cluster up to and including it, and can be read from its id.
+// A recovery's *generation* counts the recoveries of the cluster up to and including it, and can be read from its id. A *standby* is a node
+// that copies every partition, but is no replica and has no vote.
 import type { NodeId } from '../../../model/ids.ts'
 import { generationOf, type NodeAddress, type Refusal } from '../../../model/recovery.ts'
 import { type ClusterImage, isStandbyNode } from '../cluster-image.ts'

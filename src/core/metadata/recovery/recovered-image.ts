@@ -1,6 +1,9 @@
 // Builds the metadata with which a forced recovery restarts a cluster from one node, the survivor (ADR 68). The lost nodes may have gone on
 // for a long time after the survivor's metadata ends, and no offset or epoch that they used may be used again. So every counter skips a gap
 // that they cannot have filled. A part of each gap is random, so that two rival recoveries share no number either.
+//
+// A *standby* is a node that copies every partition without being a replica. Its *point* is the latest consistent state of all partitions
+// that it has in full.
 import type { Random } from '../../../base/random.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { INT32_MAX } from '../../../model/id-schemas.ts'

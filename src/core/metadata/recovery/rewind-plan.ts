@@ -1,6 +1,8 @@
-// A forced recovery on a standby takes every log back to the standby's point, the latest cut that it has in full (ADR 111). This file plans
-// that rewind, and lists what it discards. The metadata does not go back, so that revoked permissions stay revoked. Only the parts of it
-// that refer to records beyond the point are changed.
+// A *standby* is a node that copies every partition. A *cut* is one end offset for each partition, at which all are consistent with each
+// other, and the standby's *point* is the latest cut that it has in full (ADR 111).
+//
+// A forced recovery on a standby takes every log back to that point. This file plans that rewind, and lists what it discards. The metadata
+// does not go back, so that revoked permissions stay revoked. Only the parts of it that refer to records beyond the point are changed.
 import {
   type Offset,
   type PartitionIndex,
@@ -64,7 +66,8 @@ export function planRewind(image: ClusterImage, point: StandbyPoint, logs: reado
     // A log that had no record at the point can simply be emptied, whatever has happened to it since.
     const needed = at?.endOffset === 0 ? null : at
     // An unreadable log is not rewound, nor is a missing one that had records at the point. Their partitions stay offline.
-    if (log === undefined ? needed === null : log.endOffset !== null) {
+    const canRewind = log === undefined ? needed === null : log.endOffset !== null
+    if (canRewind) {
       rewinds.push({ ...target, point: needed })
       logsByKey.set(keyOf(target), rewoundLog(target, log, needed))
     }

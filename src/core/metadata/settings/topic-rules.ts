@@ -1,6 +1,9 @@
 // Every rule about combinations and changes of topic configs, and the operations that a key index rules out. Each returns its refusal
 // instead of throwing it, so that `vltava apply` can report it before it changes anything. The controller, restores and `vltava apply` all
 // ask `topicRefusals`, so a new rule about configs is one entry of RULES.
+//
+// A *key index* (`key.index`) lets brokers look up records by key. A *queue* is a share group, its *jobs* are records, and a *dead letter*
+// is the copy of a job that has failed for good.
 import { operand } from '../../../base/display.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../../model/group-names.ts'
