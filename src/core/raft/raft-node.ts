@@ -269,7 +269,10 @@ export class RaftNode {
     if (raft.peers.includes(peer)) this.campaignSoon(nowMs)
   }
 
-  /** Call when an election may have become possible. Does nothing while there is a leader or an election. */
+  /**
+   * Call when an election may have become possible. It shortens the election timer of a voter that knows no leader, also during a pre-vote.
+   * A candidate keeps its timer.
+   */
   campaignSoon(nowMs: number): void {
     const raft = this.#advanceTimeTo(nowMs)
     const { role } = raft.roleState

@@ -205,8 +205,8 @@ export class RaftState {
   }
 
   /**
-   * Picks a new random election timeout. Called only on a message from the leader, a granted vote, a campaign or stepping down,
-   * so that a lagging candidate's repeated requests cannot postpone elections.
+   * Picks a new random election timeout. Refusing a vote must not do that, or a lagging candidate's repeated requests could postpone
+   * elections.
    */
   resetElectionTimer(): void {
     const { electionTimeoutMs } = this.config
@@ -326,7 +326,7 @@ function stepCurrentTerm(raft: RaftState, message: TermCheckedMessage): void {
       break
     case 'timeout-now':
       // A leader sends timeout-now to hand its leadership over. Ignore a delayed one that reaches a candidate or leader.
-      if (role === 'follower' && raft.mayCampaign) startElection(raft, true)
+      if (role === 'follower' && raft.mayCampaign) startElection(raft, { forced: true })
       break
     case 'pre-vote-response':
     case 'vote-response':
@@ -392,7 +392,7 @@ export function startPreVote(raft: RaftState): void {
 }
 
 /** A voter normally refuses its vote while it hears from a leader. `forced` is set in a leadership transfer, and lifts that rule. */
-function startElection(raft: RaftState, forced: boolean): void {
+function startElection(raft: RaftState, { forced }: { readonly forced: boolean }): void {
   assert(raft.mayCampaign, 'raft: only a voter whose log is on its disk campaigns')
   raft.term += 1
   raft.leader = null
@@ -434,7 +434,7 @@ export function recordVote(raft: RaftState, voter: number, granted: boolean): vo
   const outcome = voteOutcome(raft.voters, roleState.votes)
   if (outcome === 'won') {
     if (roleState.role === 'candidate') becomeLeader(raft)
-    else if (raft.mayLead(raft.id, raft.log.last)) startElection(raft, false)
+    else if (raft.mayLead(raft.id, raft.log.last)) startElection(raft, { forced: false })
     return
   }
   if (outcome === 'lost') becomeFollower(raft, raft.term, null)
