@@ -1,5 +1,6 @@
-// Decides when a node sidelines itself because of its disk, and when it returns (ADR 121). The caller passes in a reading of the disk
-// several times a second. While `isSuspicious`, it also probes the disk, and collects the disk times of the peers, the *witnesses*.
+// Decides when a node *sidelines* itself, that is, leaves its work to other nodes because of its disk, and when it returns (ADR 121). The
+// caller passes in a reading of the disk several times a second. While `isSuspicious`, it also probes the disk, and collects the disk times
+// of the peers, the *witnesses*.
 //
 // A time alone proves nothing, because shared storage or a heavy load slows every disk. So a verdict also needs most witnesses to be much
 // quicker at the same moment.
@@ -36,7 +37,7 @@ export interface DiskReading {
   readonly lateMs: number
   /** The longest delay of the event loop in the last seconds. */
   readonly loopDelayMs: number
-  /** The figures of the DiskMeter. */
+  /** The figures of the DiskMeter. `waitingMs` is for how long its oldest unfinished file call has been the oldest. */
   readonly waitingMs: number
   readonly pendingBytes: number
   readonly usualSyncMs: number
@@ -55,6 +56,7 @@ export class DiskJudge {
   readonly #stallMs: number
   /** For how long the disk has made no progress while this process was running. */
   #waitedMs = 0
+  /** The usual time of an fsync, without the part that delays of the event loop explain. */
   #usualMs = 0
   /** These two grow while their condition holds and shrink while it does not, so that one quick fsync does not reset them. */
   #slowForMs = 0
@@ -108,6 +110,10 @@ export class DiskJudge {
       : { kind, evidence }
   }
 
+  /**
+   * Updates the times, and then judges. A sidelined node may return. Any other is sidelined at once for a stall, or after
+   * SIDELINED_AFTER_MS as a slow outlier. All durations grow by `ranMs`, the elapsed time that no delay of the event loop explains.
+   */
   onReading(reading: DiskReading): void {
     const ranMs = Math.max(0, reading.elapsedMs - TURNS_PER_CALL * reading.lateMs)
     const waitingMs = Math.max(0, reading.waitingMs - reading.pendingBytes / BYTES_PER_MS_MIN)

@@ -193,7 +193,7 @@ const WINDOW_CYCLES = 4
 /**
  * A broker can *push* further responses to a distant fetcher, without waiting for its next request (ADR 105). This class decides whether
  * that helps the fetcher of one session, and how far apart the pushes are. Its main input is the *fetch cycle*: the time from a response to
- * the request that follows it.
+ * the request that follows it. A request opens a *window*, the bytes that the broker may send until the next request.
  */
 export class PushPacing {
   #requestCount = 0
@@ -220,7 +220,7 @@ export class PushPacing {
     return Math.ceil(WINDOW_CYCLES * this.#cycles.usualMs)
   }
 
-  /** Whether a window that stands for this long saves requests: several cycles fit into it, and records have just followed each other closely. */
+  /** Whether keeping a window open for `standingMs` saves requests: several cycles fit into that time, and records arrive often. */
   savesRequests(standingMs: number, nowMs: number): boolean {
     return this.windowMs <= standingMs && nowMs - this.#earlierRecordsAtMs <= standingMs / WINDOW_CYCLES
   }

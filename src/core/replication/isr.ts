@@ -4,6 +4,9 @@
 // The *maximal ISR* is the committed ISR plus the replicas that are proposed for it. A follower's *replicated offset* is how far it has
 // fsynced the log, or written it if flush.messages is above 1. `synced` is the metadata's note that every ISR member has fsynced all
 // committed records.
+//
+// An *observer* is a replica that never joins the ISR, and a *standby* is a node that fetches without being a replica. A *sidelined* broker
+// leaves its work to others, because its disk is much worse than theirs.
 import { assert, unreachable } from '../../base/assert.ts'
 import type { ErrorName } from '../../model/errors.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch } from '../../model/ids.ts'
@@ -227,6 +230,7 @@ export class IsrManager {
     const removable = behind.filter(
       (follower) => this.#isLagging(follower, leader) || this.#outageReason(follower, leader) !== null,
     )
+    // If the ISR cannot spare all of them, only those leave that have exceeded replica.lag.time.max.ms.
     const late =
       isr.length - removable.length >= minIsr
         ? removable
@@ -281,7 +285,7 @@ export class IsrManager {
   }
 
   /** Whether the ISR would be too small without the members that cannot replicate, or whose disks are worse than this follower's. */
-  #needs(follower: FollowerProgress, leader: LeaderLogSnapshot): boolean {
+  #isNeededInIsr(follower: FollowerProgress, leader: LeaderLogSnapshot): boolean {
     const worse = new Set([
       ...this.#sidelinedMembers([]).filter((one) => this.#faultRank(one) > this.#faultRank(follower)),
       ...this.membersBehind(leader).filter((one) => this.#outageReason(one, leader) !== null),
@@ -310,7 +314,7 @@ export class IsrManager {
    */
   #mayJoin(follower: FollowerProgress, leader: LeaderLogSnapshot): boolean {
     if (!this.#isEligible(follower, leader)) return false
-    if (this.#faultRank(follower) > 0 && !this.#needs(follower, leader)) return false
+    if (this.#faultRank(follower) > 0 && !this.#isNeededInIsr(follower, leader)) return false
     if (!this.#followerHealth.isDiskFull(follower.replicaId)) return true
     return leader.isBelowMinIsr && follower.replicatedOffset >= leader.logEndOffset
   }

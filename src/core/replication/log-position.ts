@@ -4,6 +4,9 @@
 //
 // If the local log lacks that epoch, or ends it before the position, the logs *diverge*. The response to a fetch then tells the fetcher
 // where. That is how a follower learns after a failover which records to truncate.
+//
+// A *consistency token* names a written record that a read must see. A *standby* is a node that copies every partition without being a
+// replica. Its *point* is the latest consistent state of all partitions that it has in full.
 import { assert } from '../../base/assert.ts'
 import type { EpochPosition } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'

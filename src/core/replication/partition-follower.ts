@@ -9,7 +9,7 @@
 // follower first compares its last batch with the leader's batch at that offset. If they differ, it copies the whole log again.
 //
 // To *restart* a log means to empty it, and to fetch again from a given offset. To *save* records means to copy them to a file for the
-// operator before they are discarded.
+// operator before they are discarded. A *standby* is a node that follows every partition without being a replica.
 import { assert, unreachable } from '../../base/assert.ts'
 import type { ErrorName } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'

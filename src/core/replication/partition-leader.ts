@@ -4,9 +4,13 @@
 //
 // A record is committed only when the leader and every replica of the *maximal ISR* have stored it. The maximal ISR is the committed
 // ISR plus the replicas that are proposed for it. An *observer* is a replica that never joins the ISR. The *ELR* (eligible leader
-// replicas) are those that left an ISR which became too small to commit, so they still have every committed record.
+// replicas) are those that left an ISR which became too small to commit, so they still have every committed record. A *standby* is a node
+// that fetches like a follower, but is no replica.
 //
 // The rules are those of Kafka's Partition with KIP-841, 903 and 966, except that with flush.messages=1 only fsynced records count.
+//
+// After `PartitionLeader` come the progress of standbys, two checks for reads that must see every committed record, and `UnconfirmedLog`,
+// which protects the followers of a leader whose disk may be an old copy.
 import { assert, unreachable } from '../../base/assert.ts'
 import type { ErrorName } from '../../model/errors.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
