@@ -118,7 +118,8 @@ export class EpochHistory implements ReadonlyEpochHistory {
     const knownFrom = first?.startOffset ?? logEndOffset
     const added = older.filter(({ startOffset }) => startOffset < knownFrom)
     const last = added.at(-1)
-    if (last === undefined || olderEndOffset < knownFrom || last.epoch > (first ?? last).epoch) return false
+    if (last === undefined || olderEndOffset < knownFrom) return false
+    if (first !== undefined && last.epoch > first.epoch) return false
     this.#entries = [...added, ...this.#entries.slice(last.epoch === first?.epoch ? 1 : 0)]
     return true
   }

@@ -44,6 +44,7 @@ export class KeyMap {
     // Half of the memory is for the table and half for the keys; both fill up together at keys of about 20 bytes.
     const slotsMax = maxBytes / 2 / HASH_SLOT_BYTES
     const wantedSlots = Math.min(slotsMax, Math.ceil(keysMax / LOAD_FACTOR_MAX) + 1)
+    // A power of two, so that a mask gives the slot. It is at least `wantedSlots` if the memory allows that.
     const slots = 2 ** Math.floor(Math.log2(Math.max(HASH_SLOTS_MIN, Math.min(slotsMax, 2 * wantedSlots))))
     this.#hashSeed = seed
     this.#slotIndexMask = slots - 1
