@@ -24,7 +24,7 @@ export interface BackupLogView {
   readonly compactedBelow: Offset
   /** Tombstones and transaction markers below this offset may be missing. */
   readonly removedBelow: Offset
-  /** The erasure markers below this offset have been applied. Default 0. */
+  /** An erasure removes all records of one key. Those whose markers are below this offset have been applied. Default 0. */
   readonly erasedBelow?: Offset
 }
 
@@ -49,11 +49,11 @@ export function avoidDamage(
   // Damage from `localStartOffset` on is harmless, because the leader has those records on its disk. For example, if offsets 10 to 29 are
   // damaged and the disk starts at 20, the backup starts at 20.
   const unreadable = damaged.findLast(({ startOffset }) => startOffset < localStartOffset)
-  const endOffset = Math.max(logStartOffset, Math.min(unreadable?.endOffset ?? 0, localStartOffset))
+  const backupStart = Math.max(logStartOffset, Math.min(unreadable?.endOffset ?? 0, localStartOffset))
   return {
-    logStartOffset: endOffset,
-    tiered: (damaged.at(-1)?.endOffset ?? 0) > endOffset ? null : tiered,
-    ...(endOffset > logStartOffset && { omitted: { startOffset: logStartOffset, endOffset } }),
+    logStartOffset: backupStart,
+    tiered: (damaged.at(-1)?.endOffset ?? 0) > backupStart ? null : tiered,
+    ...(backupStart > logStartOffset && { omitted: { startOffset: logStartOffset, endOffset: backupStart } }),
   }
 }
 

@@ -150,6 +150,6 @@ function findInconsistency({ entries, epochs }: Manifest, expected: ManifestRefe
   }
   // Comparing the levels also rules out a cycle.
   const actual = summarize(expected.name, entries)
-  const field = REFERENCE_FIELDS.find((key) => (expected[key] ?? actual[key]) !== actual[key])
+  const field = REFERENCE_FIELDS.find((key) => expected[key] !== undefined && expected[key] !== actual[key])
   return field === undefined ? null : `has the ${field} ${actual[field]} instead of ${expected[field]}`
 }
