@@ -279,7 +279,8 @@ function repeatOutcome(
   ctx: TransitionContext,
 ): Transition {
   if (stored.state === 'empty') throw noTransactionError(stored)
-  if (commit !== (stored.state === 'prepare-commit' || stored.state === 'complete-commit')) {
+  const wasCommitted = stored.state === 'prepare-commit' || stored.state === 'complete-commit'
+  if (commit !== wasCommitted) {
     const detail =
       stored.previous?.cause === 'abort'
         ? describeAbort(stored)
@@ -320,6 +321,7 @@ function missingPartitions<P extends TopicPartition>(
 }
 
 function requireWithinLimits(partitions: readonly TransactionPartition[]): void {
+  // So few partitions cannot exceed either limit, so their topics need not be counted.
   if (partitions.length <= TOPICS_PER_TRANSACTION_MAX) return
   const topics = new Set(partitions.map(({ topicId }) => topicId))
   if (partitions.length <= PARTITIONS_PER_TRANSACTION_MAX && topics.size <= TOPICS_PER_TRANSACTION_MAX) return
