@@ -16,6 +16,7 @@ export class Decoder {
   #position: number
   /** The end of the message, or of the tagged field that is being read. */
   #end: number
+  readonly #maxElements: number
   #remainingElementBudget: number
   #fieldNameForErrors = ''
 
@@ -33,6 +34,7 @@ export class Decoder {
     this.#messageNameForErrors = messageNameForErrors
     this.#version = version
     this.#isFlexibleVersion = isFlexibleVersion
+    this.#maxElements = maxElements
     this.#remainingElementBudget = maxElements
   }
 
@@ -129,7 +131,7 @@ export class Decoder {
     if (count > remaining) this.#fail(`has ${count} elements, but only ${remaining} bytes are left`)
     this.#remainingElementBudget -= count
     if (this.#remainingElementBudget < 0) {
-      this.#fail(`takes the message beyond ${KAFKA_ELEMENTS_MAX} elements; send smaller requests`)
+      this.#fail(`takes the message beyond ${this.#maxElements} elements; send smaller requests`)
     }
   }
 

@@ -103,6 +103,11 @@ describe('decoder', () => {
     expect(() => read(fetchApi, frame)).toThrow(`beyond ${KAFKA_ELEMENTS_MAX} elements`)
   })
 
+  it("a response beyond the caller's own limit -> refused with that limit", () => {
+    const frame = frameOf(encodeResponse(deleteGroupsApi, 2, 1, { results: [{}, {}, {}] }))
+    expect(() => decodeResponse(deleteGroupsApi, 2, frame, 2)).toThrow('beyond 2 elements')
+  })
+
   it('null -> allowed from its version on', () => {
     expect(() => readHex(metadataApi, 0, 'ffffffff')).toThrow('topics may not be null')
     expect(readHex(metadataApi, 1, 'ffffffff').topics).toBeNull()
