@@ -97,7 +97,7 @@ export function addDlqCommands(dlq: Command, run: RunAction): void {
     )
     .action(run(advance.bind(null, 'replay')))
   withRunOptions(subcommand('skip', 'give up pending letters without replaying them'))
-    .option('--yes', 'needed to skip more than one --letter')
+    .option('--yes', 'needed unless --letter or --dry-run is given')
     .addHelpText('after', examples('vltava dlq skip dlq.orders.billing --letter 0/17'))
     .action(run(advance.bind(null, 'skip')))
 }

@@ -25,6 +25,7 @@ import {
   printListing,
 } from './terminal/listings.ts'
 import { jsonLine, table } from './terminal/output.ts'
+import { collectRepeatedOption } from './terminal/repeated-options.ts'
 import { EXIT, printToStderr, type Terminal, UsageError, wallMs } from './terminal/terminal.ts'
 import { checkTimerId, parsePair } from './terminal/text-options.ts'
 
@@ -181,11 +182,7 @@ export function addScheduleCommand(timer: Command, run: RunAction): void {
       'skip a run while a queue has not finished the last one; the topic needs the key index',
     )
     .option('-k, --key <key>', 'the key of each record')
-    .option(
-      '-H, --header <name=value>',
-      'a header of each record; may be repeated',
-      (pair: string, earlier: readonly string[] | undefined) => [...(earlier ?? []), pair],
-    )
+    .option('-H, --header <name=value>', 'a header of each record; may be repeated', collectRepeatedOption)
     .option('--json', 'print one JSON object')
     .addHelpText(
       'after',

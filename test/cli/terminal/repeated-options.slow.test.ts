@@ -12,7 +12,7 @@ const withSubcommands = (command: Command): Command[] => [
   ...command.commands.flatMap(withSubcommands),
 ]
 
-it('every option of every command, given twice -> both values are kept, or a message names it', async () => {
+it('every option of every command, given twice -> both values are kept without a message, or a message names it', async () => {
   let said = ''
   const terminal = { env: {}, stderr: { write: (text: string) => (said += text) } } as unknown as Terminal
   const program = await addCommands(new Command('vltava'), COMMANDS)
@@ -27,8 +27,10 @@ it('every option of every command, given twice -> both values are kept, or a mes
       } catch (error) {
         said = String(error)
       }
-      if (!String(command.getOptionValue(option.attributeName())).endsWith('first,second'))
-        expect(said, `${command.name()} ${flag}`).toMatch(/--\S+ is given (twice|more than once)/)
+      const isKept = String(command.getOptionValue(option.attributeName())).endsWith('first,second')
+      expect(said, `${command.name()} ${flag}`).toMatch(
+        isKept ? /^$/ : /--\S+ is given (twice|more than once)/,
+      )
       count++
     }
   }
