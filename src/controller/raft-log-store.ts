@@ -119,7 +119,7 @@ export class RaftLogStore implements RaftStore {
 
   #gapAfterSnapshotError(logStart: number, snapshotIndex: number): VltavaError {
     const detail =
-      `The metadata log begins behind offset ${logStart}, but ` +
+      `The metadata log begins after offset ${logStart}, but ` +
       (snapshotIndex === 0
         ? 'there is no intact snapshot'
         : `the newest intact snapshot ends at ${snapshotIndex}`) +

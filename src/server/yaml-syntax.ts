@@ -8,7 +8,7 @@ const DOCUMENT_MARKER = /^(---|\.\.\.)([ \t]+#|[ \t]*$)/
 /** What decoding puts in place of invalid UTF-8. */
 export const REPLACEMENT_CHARACTER = '\ufffd'
 const MALFORMED_KEY_MESSAGE =
-  'a name needs a colon and a blank behind it, and a quote or bracket its other one'
+  'a name needs a colon and a blank after it, and a quote or bracket its other one'
 /** Messages by the parser's error code. The parser's own messages may quote the value, which may be the secret. */
 const YAML_ERROR_MESSAGES: Readonly<Partial<Record<ErrorCode, string>>> = {
   TAB_AS_INDENT: 'the line begins with a tab; use blanks',

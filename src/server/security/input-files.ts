@@ -77,7 +77,7 @@ export function parsePasswordFile(bytes: Uint8Array, invalid: InvalidFile): stri
     .filter((one) => one.trim() !== '')
   if (more.length > 0) throw invalid('has several lines; keep only the password')
   // cmd.exe appends a space in `echo secret > file`. Reject rather than guess, which could set an unintended password.
-  if (line !== line.trim()) throw invalid('has a blank before or behind the password; remove it')
+  if (line !== line.trim()) throw invalid('has a blank before or after the password; remove it')
   return line
 }
 
