@@ -12,7 +12,7 @@ import { JOURNAL_FILE } from '../journal/journal-file.ts'
 import { type DirectoryLayout, detectLayout, type LogLocation, METADATA_LOG_KEY } from './directory-layout.ts'
 import { type JournalContent, readJournalContent } from './journal-inspection.ts'
 import { type VerifiedLog, verifyLog } from './log-verifier.ts'
-import { checkpointOffsets, readStateFile, type StateFile } from './state-files.ts'
+import { checkpointOffsets, readStateFile, STATE_FILE_NAMES, type StateFile } from './state-files.ts'
 import {
   type IssueCountsBySeverity,
   type VerificationIssue,
@@ -115,24 +115,13 @@ class DirectoryVerifier {
     dataPath: string,
     recoveryPoints: ReadonlyMap<string, number>,
   ): Promise<void> {
-    for (const name of [
-      'meta.json',
-      'clean-shutdown',
-      'broker-epoch',
-      'applied-metadata',
-      'superseded',
-      'standby-point',
-      'recovery-points',
-      'high-watermarks',
-    ]) {
-      const file = await this.#checkStateFile(dataPath, name)
-      if (name === 'meta.json' && file.status === 'absent') {
-        this.#findings.damage(
-          joinPath(dataPath, name),
-          'is missing, so it cannot be told whose data this is',
-          CANNOT_START_ADVICE,
-        )
-      }
+    const files = await this.#checkStateFiles(dataPath)
+    if (!files.has('meta.json')) {
+      this.#findings.damage(
+        joinPath(dataPath, 'meta.json'),
+        'is missing, so it cannot be told whose data this is',
+        CANNOT_START_ADVICE,
+      )
     }
     const known = new Set(this.#layout.logs.map(({ key }) => key))
     for (const [key, offset] of recoveryPoints) {
@@ -182,10 +171,8 @@ class DirectoryVerifier {
   }
 
   async #checkLogStateFiles({ directory, key }: LogLocation, verified: VerifiedLog): Promise<void> {
-    for (const name of ['compaction', 'damaged-ranges', 'producer-state', 'segment-times'])
-      await this.#checkStateFile(directory, name)
-    const epochs = await this.#checkStateFile(directory, 'leader-epochs')
-    if (epochs.status === 'absent' && verified.logEndOffset > verified.logStartOffset) {
+    const files = await this.#checkStateFiles(directory)
+    if (!files.has('leader-epochs') && verified.logEndOffset > verified.logStartOffset) {
       const path = joinPath(directory, 'leader-epochs')
       this.#findings.warning(
         path,
@@ -194,21 +181,30 @@ class DirectoryVerifier {
       )
     }
     if (key !== METADATA_LOG_KEY) return
-    await this.#checkStateFile(directory, 'applied-metadata')
-    const formation = await this.#checkStateFile(directory, 'formation')
-    const hardState = await this.#checkStateFile(directory, 'hard-state')
-    if (formation.status === 'ok' && hardState.status === 'absent') {
+    const hardState = files.get('hard-state')
+    if (files.get('formation')?.status === 'ok' && hardState === undefined) {
       this.#findings.damage(
         joinPath(directory, 'hard-state'),
         'is missing, but the node has joined a cluster',
         LOST_RAFT_VOTE_ADVICE,
       )
     }
-    const term = hardState.status === 'ok' && isObject(hardState.data) ? Number(hardState.data['term']) : null
+    const term =
+      hardState?.status === 'ok' && isObject(hardState.data) ? Number(hardState.data['term']) : null
     if (term !== null && verified.lastEpoch > term && this.#lockOwnerPid === null) {
       const what = `has term ${term}, but the log ends in term ${verified.lastEpoch}: a vote was lost`
       this.#findings.damage(joinPath(directory, 'hard-state'), what, LOST_RAFT_VOTE_ADVICE)
     }
+  }
+
+  /** Checks each state file that the directory has, and returns them by name. */
+  async #checkStateFiles(directory: string): Promise<ReadonlyMap<string, StateFile>> {
+    const files = new Map<string, StateFile>()
+    for (const name of STATE_FILE_NAMES) {
+      const file = await this.#checkStateFile(directory, name)
+      if (file.status !== 'absent') files.set(name, file)
+    }
+    return files
   }
 
   async #checkStateFile(directory: string, name: string): Promise<StateFile> {

@@ -35,7 +35,7 @@ import { type CrcCheckedBatch, walkBatches } from './batch-walk.ts'
 import { type DirectoryOverview, logDirectoryLayout, readOverview } from './directory-layout.ts'
 import { type JournalItem, walkJournal } from './journal-inspection.ts'
 import { parseOffsetEntries, parseTimeEntries } from './segment-check.ts'
-import { isStateFile, readStateFile, type StateFile } from './state-files.ts'
+import { isStateFile, readStateFile, STATE_FILE_NAMES, type StateFile } from './state-files.ts'
 
 interface DumpOptions extends FileDependencies {
   readonly path: string
@@ -106,8 +106,7 @@ function unknownFileError(path: string): VltavaError {
   return new VltavaError(
     'INVALID_ARGUMENT',
     `${path}: the name is none of a file of Vltava's. Files are told apart by their names: <base offset in 20 digits>.log, ` +
-      '.index, .timeindex or .txnindex, meta.json, recovery-points, high-watermarks, leader-epochs, clean-shutdown, broker-epoch, ' +
-      'formation, hard-state, journal, lock. Give a copy the name of the original.',
+      `.index, .timeindex or .txnindex, ${STATE_FILE_NAMES.join(', ')}, journal, lock. Give a copy the name of the original.`,
   )
 }
 

@@ -139,6 +139,8 @@ const STATE_FILES: Readonly<Record<string, StateFileKind>> = {
   },
 }
 
+export const STATE_FILE_NAMES: readonly string[] = Object.keys(STATE_FILES)
+
 export type StateFile =
   | Exclude<AtomicFileContent, { status: 'damaged' }>
   | {

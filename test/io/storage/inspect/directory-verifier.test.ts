@@ -253,6 +253,9 @@ describe('verify: damage', () => {
     ['broker-epoch', 'warning'],
     ['recovery-points', 'warning'],
     ['high-watermarks', 'warning'],
+    ['high-watermarks-changes', 'warning'],
+    ['log-start-offsets', 'warning'],
+    [`topics/${TOPIC_ID}/0/arrivals`, 'warning'],
     [`topics/${TOPIC_ID}/0/leader-epochs`, 'warning'],
   ])('%s with a flipped bit -> %s', async (name, severity) => {
     await writeFileIfAbsent(name)
