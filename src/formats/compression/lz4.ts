@@ -70,6 +70,10 @@ function decompressFrame(input: CodecInput, output: CodecOutput): void {
   }
 }
 
+/**
+ * A block is a series of sequences: a token with two 4-bit lengths (of the literals and of the match), the literals, and the 2-byte
+ * distance of the match. The last sequence ends after its literals.
+ */
 function decompressBlock(block: CodecInput, output: CodecOutput): void {
   for (;;) {
     const token = block.byte()
@@ -102,17 +106,17 @@ export function compressLz4(input: CodecInput, output: CodecOutput, finder: Matc
   output.writeByte(headerChecksum(output.view, output.length - 2, output.length))
   while (input.remaining > 0) {
     const block = finder.takeBlock(input)
-    const { position, remaining: leftBytes } = block
+    const { position, remaining: rawBytes } = block
     const sizeAt = output.reserve(4)
     compressBlock(block, output, finder)
     const size = output.length - sizeAt - 4
     output.view.setUint32(sizeAt, size, true)
-    if (size < leftBytes) continue
+    if (size < rawBytes) continue
     // Store an incompressible block raw, or it could exceed the frame's block size.
     output.length = sizeAt
     block.position = position
-    output.writeUint(UNCOMPRESSED_FLAG + leftBytes, 4)
-    output.copyLiterals(block, leftBytes)
+    output.writeUint(UNCOMPRESSED_FLAG + rawBytes, 4)
+    output.copyLiterals(block, rawBytes)
   }
   output.writeUint(0, 4)
 }

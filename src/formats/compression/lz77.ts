@@ -221,6 +221,7 @@ export class MatchFinder {
     return false
   }
 
+  /** Grows the four equal bytes at `at` forward, and then backward over the pending literals, and sets the result fields. */
   #extendMatch({ bytes, view, position, end }: CodecInput, at: number, matchDistance: number): void {
     const limit = end - LAST_LITERALS_BYTES
     let to = at + MATCH_MIN_BYTES

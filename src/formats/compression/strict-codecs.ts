@@ -60,6 +60,7 @@ function bytesReadByJava(input: CodecInput): number {
   if ((flags & INDEPENDENT_BLOCKS_FLAG) === 0)
     throw unreadableByJavaError('its blocks are linked instead of independent')
   const blockMaxBytes = 256 * 4 ** (input.byte() >> 4)
+  // The content size has 8 bytes, and the header checksum has one.
   input.skip(flags & CONTENT_SIZE_FLAG ? 9 : 1)
   for (let totalBytes = 0; ; ) {
     const header = input.uint(4)
@@ -151,6 +152,7 @@ function decompressZstdStrictly(input: CodecInput, output: CodecOutput): void {
   let blockStart = 0
   decompressZstd(input, output, (huffmanTable) => {
     frame ??= findFrame(decoded, blockStart)
+    // Bit 0 marks the frame's last block, bits 1 and 2 are the type, and the rest is the size.
     const header = decoded.uint(3)
     const type = (header >> 1) & 3
     const block = decoded.readSlice(type === RLE_BLOCK ? 1 : header >> 3)
@@ -176,14 +178,20 @@ function findFrame(input: CodecInput, start: number): Frame {
 /** Reads what follows a frame's magic number. */
 export function readFrameHeader(input: CodecInput, start: number): Frame {
   const flags = input.byte()
-  const descriptor = input.bytes[input.position]!
+  const windowDescriptor = input.bytes[input.position]!
   const declaredBytes = readHeader(input, flags)
   const windowBytes =
-    flags & SINGLE_SEGMENT_FLAG ? declaredBytes! : (8 + (descriptor & 7)) * 2 ** (7 + (descriptor >> 3))
+    flags & SINGLE_SEGMENT_FLAG
+      ? declaredBytes!
+      : (8 + (windowDescriptor & 7)) * 2 ** (7 + (windowDescriptor >> 3))
   if (windowBytes > WINDOW_MAX_BYTES) throw unreadableByJavaError('a frame has a window of more than 128 MiB')
   return { start, declaredBytes, windowBytes, hasChecksum: (flags & CHECKSUM_FLAG) !== 0 }
 }
 
+/**
+ * Refuses the Huffman-coded literals that libzstd refuses. The first byte of a block has the mode of its literals in bits 0 and 1, their
+ * size format in bits 2 and 3, and then the start of their count. Every format but 0 has four streams.
+ */
 function checkLiterals(block: CodecInput, huffmanTable: EntropyDecodingTable | null): void {
   const first = block.byte()
   if ((first & 3) < NEW_TABLE_MODE) return
@@ -201,6 +209,7 @@ function checkLiterals(block: CodecInput, huffmanTable: EntropyDecodingTable | n
 /** Compressed weights must have the bits for the two initial states of their decoder. */
 function checkWeights(block: CodecInput): void {
   const header = block.byte()
+  // From 128 on, the weights are not compressed.
   if (header >= 128) return
   const weights = block.readSlice(header)
   const { sizeLog2 } = readFseTable(weights, WEIGHT_LIMITS)

@@ -55,6 +55,7 @@ export function createWasmDecoder(crc32: Crc32): WasmDecoder | null {
   const freeEnd = wasm.freeEnd()
   const decoders = createFrameDecoders(crc32)
   return (name, bytes, maxBytes) => {
+    // The input is copied to the start of the free memory, and the output follows it.
     const output = freeStart + bytes.length
     if (output > freeEnd) return null
     memory.set(bytes, freeStart)
@@ -184,6 +185,7 @@ function decodeZstd(wasm: WasmExports, input: CodecInput, output: number, output
   wasm.startZstdFrame()
   let to = output
   for (let isLast = false, blocksCount = 0, compressedCount = 0; !isLast; ) {
+    // Bit 0 marks the frame's last block, bits 1 and 2 are the type, and the rest is the size.
     const header = input.uint(3)
     const type = (header >> 1) & 3
     const size = header >> 3

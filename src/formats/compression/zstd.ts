@@ -1,6 +1,8 @@
 // Decompresses Zstandard frames without a dictionary (RFC 8878 section 3.1). Matches are copied straight from the output buffer, so the
 // window and content sizes that a frame declares cause no allocation. The file goes from frames to their blocks, and then to the two
-// entropy codes of the blocks (section 4): finite state entropy (FSE) and Huffman.
+// entropy codes of the blocks (section 4): finite state entropy (FSE) and Huffman. A compressed block has literals, which Huffman may code,
+// and sequences, which FSE codes. A sequence copies some literals and then a match, which repeats the output from an offset (a distance)
+// back.
 import { CodecInput, type CodecOutput, forEachFrame, malformedDataError } from './lz77.ts'
 
 export const ZSTD_MAGIC = 0xfd2fb528
@@ -77,6 +79,7 @@ export function readHeader(input: CodecInput, flags: number): number | null {
   if (flags & RESERVED_FLAG) throw malformedDataError('a frame has a reserved bit set')
   const hasWindowSize = (flags & SINGLE_SEGMENT_FLAG) === 0
   if (hasWindowSize) input.skip(1)
+  // The low two flag bits give the dictionary id 0, 1, 2 or 4 bytes. The high two give the size 1 (or none), 2, 4 or 8 bytes.
   if (input.uint((1 << (flags & 3)) >> 1) !== 0) throw malformedDataError('a frame needs a dictionary')
   const sizeBytes = 1 << (flags >> 6)
   if (sizeBytes === 1 && hasWindowSize) return null
@@ -167,6 +170,7 @@ class ZstdBlockDecoder {
     const mode = first & 3
     const format = (first >> 2) & 3
     if (mode < NEW_TABLE_MODE) {
+      // The count has 5 bits in the formats 0 and 2, 12 bits in format 1, and 20 bits in format 3.
       const count = format & 1 ? (first >> 4) | (block.uint((format + 1) >> 1) << 4) : first >> 3
       return mode === RAW_OR_PREDEFINED_MODE
         ? block.readSlice(count)
@@ -182,11 +186,11 @@ class ZstdBlockDecoder {
     if (this.huffmanTable === null) throw malformedDataError('a block repeats a table that is not there')
     const streamSizes = format === 0 ? [] : [coded.uint16(), coded.uint16(), coded.uint16()]
     const streams = [...streamSizes.map((size) => coded.readSlice(size)), coded]
-    const share = Math.ceil(literals.length / streams.length)
+    const literalsPerStream = Math.ceil(literals.length / streams.length)
     for (const [i, stream] of streams.entries()) {
       new BackwardBitReader(stream).readHuffman(
         this.huffmanTable,
-        literals.subarray(i * share, (i + 1) * share),
+        literals.subarray(i * literalsPerStream, (i + 1) * literalsPerStream),
       )
     }
     return new CodecInput(literals)
@@ -210,6 +214,10 @@ class ZstdBlockDecoder {
     })
   }
 
+  /**
+   * `literal`, `offset` and `match` are the current entries of the three FSE tables. The low byte of each is a code, which extra bits from
+   * the stream complete to a value. The format fixes the order of all reads.
+   */
   #runSequences(bits: BackwardBitReader, literals: CodecInput, count: number): void {
     const output = this.#output
     const [literalTable, offsetTable, matchTable] = this.#fseTables as SequenceTables
@@ -338,8 +346,9 @@ export class BackwardBitReader {
 function buildFseTable(counts: readonly number[], sizeLog2: number): EntropyDecodingTable {
   const size = 1 << sizeLog2
   const entries = new Int32Array(size)
+  // Symbols with the count -1 take the last states. The others are spread over the remaining ones (RFC 8878 section 4.1.1).
   let rareFrom = size
-  for (const [symbol, share] of counts.entries()) if (share === -1) entries[--rareFrom] = symbol
+  for (const [symbol, count] of counts.entries()) if (count === -1) entries[--rareFrom] = symbol
   const step = (size >> 1) + (size >> 3) + 3
   for (let symbol = 0, state = 0; symbol < counts.length; symbol++) {
     for (let i = 0; i < counts[symbol]!; i++) {
@@ -377,6 +386,7 @@ export function readFseTable(input: CodecInput, { sizeLog2Max, symbolMax }: FseL
     if (value >= shortValues && read(1) === 1) value += (1 << bits) - shortValues
     counts.push(value - 1)
     left -= Math.abs(value - 1)
+    // After a count of 0, two bits give the number of further zeros, and 3 means that two more such bits follow.
     for (let zeros = value === 1 ? 3 : 0; zeros === 3 && counts.length <= symbolMax + 1; ) {
       zeros = read(2)
       for (let i = 0; i < zeros; i++) counts.push(0)
