@@ -1,5 +1,6 @@
-// Kafka's framing: `int32 size | header | body`. Decoders take the bytes after the size; encoders write the size too.
-// Decoders throw VltavaError INVALID_REQUEST and, like Kafka's broker, ignore trailing bytes.
+// Kafka's framing: `int32 size | header | body`. Decoders take the bytes after the size; encoders write the size too. Decoders throw
+// VltavaError INVALID_REQUEST and, like Kafka's broker, ignore trailing bytes. A header and its body each have their own version. The flag
+// that is passed after a version says whether that version is flexible, with compact lengths and tagged fields (KIP-482).
 import { totalBytes, viewOf } from '../../../base/bytes.ts'
 import { Decoder } from './decode.ts'
 import { Encoder } from './encode.ts'

@@ -111,6 +111,7 @@ export function struct<F extends Fields>(fields: F, options?: FieldOptions): Str
   })
 }
 
+/** An array of structs. */
 export function list<F extends Fields>(
   fields: F,
   options?: FieldOptions<null>,
