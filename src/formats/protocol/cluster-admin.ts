@@ -3,7 +3,9 @@
 // - In the controller quorum, a voter counts for Raft's elections and commits; a learner only follows the metadata log.
 // - To decommission a broker, the client cordons it, so that no new replicas are placed there, and unregisters it once it is stopped and
 //   has no replicas.
-// - A standby copies the whole cluster (ADR 111), which can also be moved to other nodes (ADR 116).
+// - A standby is a node without a vote that copies every partition and the metadata (ADR 111). Its point is the latest consistent set of
+//   end offsets that it has on disk, to which a recovery there goes back. `move-cluster` moves all replicas and votes to other nodes
+//   (ADR 116).
 import {
   boolean,
   bytes,

@@ -4,6 +4,12 @@
 //
 // The broker responds to a session's requests in order, so a fetch state applies to its own request's response and all later ones, until a
 // response invalidates it (`needsNewFetchOffset`).
+//
+// The fetcher calls `nextRequest`, sends the result, and reports the outcome with `handleResponse` or `requestFailed`. The session has
+// three states:
+// - None (`#sessionEpoch` is 0): the next request tries to start one.
+// - Starting (`#sessionEpoch` is above 0, but not `#isOpen`): that request is in flight, and further requests go without a session.
+// - Open: the broker has accepted the session, and requests list only changes.
 
 import { LinkedQueue, QueueNode } from '../../base/collections.ts'
 import { type PartitionKey, PartitionMap, partitionOfKey, type TopicPartition } from '../../model/ids.ts'
@@ -199,6 +205,7 @@ export class FetchSessionReader<S> {
       this.requestFailed(request)
       return null
     }
+    // The session of this request has ended since.
     if (request.requestNumber < this.#firstRequestNumber || this.#sessionEpoch === 0)
       return response.about.map(() => null)
     this.#isOpen = true
@@ -214,7 +221,10 @@ export class FetchSessionReader<S> {
     })
   }
 
-  /** The broker may or may not have processed a failed request, so the session is reset. */
+  /**
+   * The broker may or may not have processed a failed request, so one of the current session resets that session. After any other, only
+   * its own partitions are sent again.
+   */
   requestFailed(request: SessionRequest<S>): void {
     if (
       request.session !== null &&
@@ -315,6 +325,7 @@ export class FetchSessionReader<S> {
     if (partition !== null) this.#resend(partition)
   }
 
+  /** Invalidates the partition's `sent`, which must not be null, and schedules it for a later request. */
   #resend(partition: ReaderPartition<S>): void {
     partition.sent = null
     this.#activeCount--

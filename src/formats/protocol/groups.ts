@@ -2,7 +2,8 @@
 // The coordinator also pushes `group-changed`, so that a rebalance does not wait for the heartbeat interval.
 //
 // Consumers and admin clients commit and read offsets as with Kafka's OffsetCommit and OffsetFetch. The released names call a committed
-// offset a position.
+// offset a position. A replay sends dead letters (copies of records whose handling failed for good) to their group again, through its retry
+// topic. A recovery rebuilds a cluster from an older copy of its data.
 import {
   boolean,
   integer,

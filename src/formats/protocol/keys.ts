@@ -4,6 +4,9 @@
 //
 // `get-keys` reads the latest record of each key, from any replica. It can wait until the replica has reached the log positions of a
 // consistency token, which lets a client read its own writes.
+//
+// The key index of a topic lets a broker find a key's latest record, and the ids in its log. A job is a record that a queue (a share group)
+// reads. A delayed job is stored as a timer, and appended to its topic only when it is due.
 import { boolean, bytes, integer, list, nullable, oneOf, optional, struct } from '../../base/schema.ts'
 import {
   leaderEpochOrNoneSchema,

@@ -1,7 +1,8 @@
 // The requests with which admin clients inspect and change the logs of partitions, at the brokers that have them.
 //
 // An operator can give up corrupt records that no repair can bring back. The client first asks brokers which offsets of a partition are
-// corrupt. It then has the leader replace those offsets with empty batches, so that consumers can read past them.
+// corrupt. It then has the leader replace those offsets with empty batches, so that consumers can read past them. Another replica may still
+// have the records, and so may a standby, a node that copies every partition without being among its replicas.
 import { boolean, integer, list, nullable, oneOf, optional, struct } from '../../base/schema.ts'
 import {
   leaderEpochOrNoneSchema,

@@ -1,9 +1,10 @@
 // The requests with which admin clients check the cluster's object store, and take it over. One broker checks all objects in the
 // background, in repeated passes, and any broker reports on that check (ADR 69).
 //
-// A copy of a cluster's data directories has the same cluster id, and so the same prefix in the store, and each of the two clusters would
-// delete the other's objects as garbage. So only the owner may write there (ADR 70). The owner is the cluster that made the latest claim,
-// which is an object in the store with a generation number. An admin client can preview and force a change of the owner.
+// A copy of a cluster's data directories has the same cluster id, and so the same prefix in the store, and the collector of each cluster,
+// which deletes unreferenced objects, would delete those of the other. So only the owner may write there (ADR 70). The owner is the cluster
+// that made the latest claim, which is an object in the store with a generation number. An admin client can preview and force a change of
+// the owner.
 import { boolean, type Infer, list, nullable, struct, text } from '../../base/schema.ts'
 import { offsetSchema, partitionIndexSchema } from '../../model/id-schemas.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'

@@ -1,6 +1,6 @@
 // The requests with which admin clients list, describe, reset and delete queues (share groups) at their coordinators. A queue's policy is
 // the settings in effect for one of its topics, such as the lock duration. Joining members set it, unless it is pinned. A status describes
-// one share partition.
+// one share partition. A job is a record of a queue, and a dead letter is the copy of a job that has failed for good.
 
 import { boolean, integer, list, nullable, oneOf, optional, struct, text } from '../../base/schema.ts'
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'

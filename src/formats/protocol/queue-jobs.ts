@@ -1,6 +1,7 @@
-// The requests with which clients look at single jobs of a queue (a share group), end their backoffs, or cancel them. They go to the leader
-// of the job's partition, because only it knows the locks and the log. The exception is `find-job-copies`, which goes to the leader of a
-// partition of the dead-letter or retry topic.
+// The requests with which clients look at single jobs (records) of a queue (a share group), end their backoffs, or cancel them. They go to
+// the leader of the job's partition, because only it knows the locks and the log. The exception is `find-job-copies`, which goes to the
+// leader of a partition of the dead-letter or retry topic. A job that fails for good is copied to the first as a dead letter, and a replay
+// sends that back to its queue through the second.
 //
 // A job is named by its offset, or by an id that its sender chose (ADR 107). Such an id can be used again, and a delayed job has no offset
 // yet. So a send can also have a random id of its own, the send id.

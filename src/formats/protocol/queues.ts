@@ -2,7 +2,8 @@
 // joins become the queue's policy: the settings in effect for one of its topics.
 //
 // It gets its records from the partition leaders. `share-fetch` acquires records, which locks them for the member, and `share-acknowledge`
-// reports what became of them. A member's locks at a broker belong to the connection of its fetches.
+// reports what became of them. A member's locks at a broker belong to the connection of its fetches. A record of a queue is also called a
+// job. If it fails for good, a copy of it, its dead letter, can go to another topic.
 //
 // A record is abandoned if its lock expired or its member's connection closed. If the queue has a rate limit or a concurrency limit, each
 // delivery needs a permit, which the leader requests from the group's coordinator for the member's free slots (ADR 87).

@@ -1,6 +1,6 @@
 // The requests with which an admin client changes the replicas of partitions: which brokers have them, how many there are, and which are
-// observers. Any broker forwards them to the active controller. For a new replication factor, the controller adds or removes the replicas
-// by itself (ADR 66).
+// observers (asynchronous replicas that never join the ISR). Any broker forwards them to the active controller. For a new replication
+// factor, the controller adds or removes the replicas by itself (ADR 66).
 import { boolean, integer, list, nullable, oneOf, optional, struct, text } from '../../base/schema.ts'
 import {
   INT32_MAX,

@@ -1,7 +1,7 @@
-// The requests about timers. A client schedules, replaces and cancels timers with an ordinary `produce` to the timer topic, after
-// `prepare-timers` has made a broker create that topic through the active controller. Admin clients list and count timers at the leaders of
-// the timer topic, and cancel a timer there if they need to know the outcome. A timer's target is the topic that it will be published to,
-// and a schedule is a timer that repeats.
+// The requests about timers: stored records that are published to a target topic when they are due. A client schedules, replaces and
+// cancels timers with an ordinary `produce` to the timer topic, after `prepare-timers` has made a broker create that topic through the
+// active controller. Admin clients list and count timers at the leaders of the timer topic, and cancel a timer there if they need to know
+// the outcome. A schedule is a timer that repeats.
 import { boolean, bytes, integer, list, nullable, oneOf, optional, struct, text } from '../../base/schema.ts'
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'
 import {

@@ -1,11 +1,14 @@
 // The requests with which one broker runs a backup (docs/adr/0063-a-backup-is-one-cut.md). It records the state of the backup at the active
-// controller with `change-backup`. The first three steps take the cut, and also serve the cuts that move a standby's consistent point
-// forward.
+// controller with `change-backup`. A backup ends at a cut: one end offset for each partition, chosen so that no transaction is split. The
+// first three steps take the cut.
 // 1. `hold-markers` makes the transaction coordinators hold back new markers, so that the cut has all markers of a transaction or none. A
 //   hold has a lease, and so ends by itself if the sender dies.
 // 2. `cut-partitions` makes each leader note where its partitions end.
 // 3. `release-markers` ends the hold.
 // 4. `back-up-partition` makes each leader upload its log up to the cut, in steps.
+//
+// A standby, a node that copies every partition, gets cuts that are taken in the same way. Its consistent point is the latest cut whose
+// records it has on disk.
 
 import {
   boolean,

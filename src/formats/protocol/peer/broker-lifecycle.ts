@@ -4,6 +4,9 @@
 //
 // With `applied`, the broker shows the latest metadata that it has seen. A controller that lacks this metadata, for example because its
 // disk was rolled back, refuses the broker (ADR 93).
+//
+// A standby is a broker that copies every partition without being among its replicas. Its consistent point is the set of end offsets to
+// which a recovery there would go back. A sidelined broker leaves its work to others, because its disk is much worse than theirs.
 import {
   boolean,
   bytes,

@@ -1,7 +1,11 @@
-// The requests between brokers that erase a key everywhere (ADR 100, ADR 117). To learn how far an erasure has got, the partition's leader
-// asks every broker with `check-erasure` about the partition's own files, and with `check-erased-copies` and `check-internal-topics` about
-// copies. Copies are the dead letters, replays, job results and timers of the key, and the errors of its jobs in the states of queues.
-// Before a broker deletes erasure markers, it sends every broker `remove-erased-copies`.
+// The requests between brokers that erase a key everywhere (ADR 100, ADR 117). An erasure marker is a special tombstone that makes every
+// replica remove the key's earlier records. To learn how far an erasure has got, the partition's leader asks every broker with
+// `check-erasure` about the partition's own files, and with `check-erased-copies` and `check-internal-topics` about copies. Copies are the
+// dead letters, replays, job results and timers of the key, and the errors of its jobs in the states of queues. Before a broker deletes
+// erasure markers, it sends every broker `remove-erased-copies`.
+//
+// A job is a record of a queue (a share group). A dead letter is a copy of a record whose handling failed for good, and a replay is a dead
+// letter that was sent again. A timer is a stored record that is published to its target topic when it is due.
 import { boolean, integer, list, nullable, oneOf, struct, text } from '../../../base/schema.ts'
 import {
   leaderEpochSchema,

@@ -1,5 +1,6 @@
 // The requests that the leader of a partition with a key index sends to other nodes: to confirm that it still leads, to report whether the
-// topic can get the index, and to keep the id of a delayed job taken.
+// topic can get the index, and to keep the id of a delayed job taken. The key index lets a broker find a key's latest record. A job is a
+// record of a queue (a share group).
 import { boolean, bytes, integer, list, nullable, oneOf, struct, text } from '../../../base/schema.ts'
 import {
   leaderEpochSchema,

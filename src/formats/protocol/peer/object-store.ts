@@ -1,5 +1,9 @@
 // The requests with which brokers make sure that the whole cluster uses one object store and owns its prefix there, and with which they
 // record in the metadata what the store holds.
+//
+// A copy of a cluster has the same prefix, so only the cluster with the latest claim may change the store. A claim is an object with a
+// rising generation number, and a rival is a claim of another cluster. A cluster that is sure to be the original makes a firm claim.
+// Otherwise its claim is tentative, and its collector, which deletes unreferenced objects, waits so that a rival has time to appear.
 import { list, nullable, oneOf, struct, text, union } from '../../../base/schema.ts'
 import { metadataOffsetSchema, nodeIdSchema } from '../../../model/id-schemas.ts'
 import { REMOTE_LOG_COMMITS_MAX } from '../../../model/object-storage/object-limits.ts'

@@ -5,6 +5,9 @@
 //
 // If the queue has a rate limit or a concurrency limit, each delivery needs a permit. A leader reports in its writes how many permits it
 // has used and wants, and the coordinator grants new ones in the responses (ADR 87).
+//
+// A job is a record of a queue, and a dead letter is the copy of a job that has failed for good. The policy is the queue's settings for one
+// topic. The last requests of this file let retention wait for queues.
 import { boolean, bytes, integer, list, nullable, optional, struct } from '../../../base/schema.ts'
 import {
   leaderEpochSchema,

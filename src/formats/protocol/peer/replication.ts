@@ -1,6 +1,10 @@
 // The messages that replicate a partition between brokers. As in Kafka, a follower long-polls its leader, here with `replica-fetch`. Two
 // one-way notifications carry news while that fetch waits: the follower reports its fsyncs, and the leader reports a new high watermark.
 // Replicas also exchange `compaction-progress`, so that none removes a tombstone which another replica still needs.
+//
+// A fetch can grant a window: a number of bytes that the leader may push, as further responses, until the next fetch arrives. A window
+// stands if the leader promises to keep pushing for a while. A sidelined follower leaves its work to others, because its disk is much worse
+// than theirs.
 
 import {
   boolean,

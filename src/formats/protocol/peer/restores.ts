@@ -1,5 +1,6 @@
 // The requests with which brokers carry out the restore of a backup. They commit each step at the active controller, ask each other whether
-// they can read the backup and how far they are, and hand the progress of groups and the timers to their coordinators.
+// they can read the backup and how far they are, and hand the progress of groups and the timers to their coordinators. Restored records are
+// either downloaded to the replicas, or read in place, which means that they stay in the object store.
 
 import { boolean, bytes, list, nullable, optional, struct } from '../../../base/schema.ts'
 import {

@@ -1,6 +1,7 @@
 // What the code in generated/ builds on. That code writes and reads the msgpack of frequent messages directly, value by value, which is
 // faster than a schema. Uncommon values and encodings go through `pack` and `unpack`, so the bytes and values are always the same as a
-// schema's.
+// schema's. A marker is the first byte of a msgpack value. It gives the type: 0xc0 is nil, 0xc2 and 0xc3 are booleans, 0xcb is a float64,
+// 0xcc to 0xce are unsigned integers, 0xa0 to 0xbf and 0xd9 begin strings, and 0x90 to 0x9f, 0xdc and 0xdd begin arrays.
 
 import { viewOf } from '../../../base/bytes.ts'
 import { type Schema, SchemaError, type Wire } from '../../../base/schema.ts'
@@ -199,6 +200,7 @@ export class MsgpackReader {
     const start = this.#position + (isFixstr ? 1 : 2)
     const length = isFixstr ? marker & 0x1f : bytes[start - 1]!
     const end = start + length
+    // The slot is a hash of only the last byte, the middle byte and the length, so a hit is compared in full.
     const slot = (31 * bytes[end - 1]! + 7 * bytes[end - 1 - (length >> 1)]! + length) % TEXT_CACHE_SLOTS
     const cached = this.#texts[slot]!
     const isValid = cached !== null && cached.pattern === pattern && length <= charactersMax

@@ -1,5 +1,5 @@
 // Encodes and decodes values as msgpack. Received bytes are untrusted, so they take three steps: `scanStructure` checks them in one pass,
-// msgpack.ts decodes them, and a schema validates the result.
+// msgpack.ts decodes them, and a schema validates the result. A marker is the first byte of a msgpack value, which gives its type.
 
 import { type Schema, SchemaError } from '../../../base/schema.ts'
 import { type ErrorName, VltavaError } from '../../../model/errors.ts'

@@ -4,8 +4,8 @@
 //   header = [kind, apiKey, apiVersion, correlationId, errorCode, body, throttleMs?]
 //
 // kind is 0 for a request, 1 for a response, 2 for one-way. The API's schema defines the body; an error response has a string instead. Each
-// side numbers its own requests; a response echoes the correlation id, and a one-way message has 0. Integers have at most 32 bits. Readers
-// ignore unknown trailing header fields.
+// side numbers its own requests; a response echoes the correlation id, and a one-way message has 0. The integers outside the body have at
+// most 32 bits. Readers ignore unknown trailing header fields.
 //
 // A fetch can allow the broker to send further responses without a request, up to a number of bytes. It may then get several responses of
 // kind 3, and then one of kind 1 with a nil body (ADR 105).

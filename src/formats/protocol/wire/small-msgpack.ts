@@ -71,6 +71,10 @@ export function unpack(bytes: Uint8Array): unknown {
     return integer
   }
   const readArray = (length: number): unknown[] => Array.from({ length }, read)
+  /**
+   * A value's first byte, its marker, gives its type. In ascending order: small integers, short arrays, short strings, nil and booleans,
+   * binaries, floats, unsigned and signed integers, strings, arrays, and small negative integers.
+   */
   const read = (): unknown => {
     const marker = view.getUint8(position++)
     if (marker < 0x80) return marker
