@@ -1,4 +1,7 @@
 // Builds a record batch in one buffer that grows by doubling. Encoding a record without headers allocates nothing.
+//
+// A record is: length, attributes (one unused byte), timestamp delta, offset delta, key, value, header count, headers. The numbers are
+// varints, and each key or value follows its length, which is -1 for null.
 import { assert } from '../../base/assert.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'

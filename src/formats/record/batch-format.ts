@@ -330,7 +330,7 @@ export interface BatchSequence extends ProducerHeaderFields {
   readonly count: number
 }
 
-/** The base sequence of a marker, and of the offsets that a group coordinator writes for a transaction. */
+/** The base sequence of a transaction marker, and of the offsets that a group coordinator writes for a transaction. */
 export const NO_SEQUENCE = -1
 
 /** A producer epoch is an int16. */
@@ -357,8 +357,8 @@ export function isEmptyBatch(bytes: Uint8Array, position: number): boolean {
 }
 
 /**
- * No release has accepted the attribute "delete horizon" from a producer or set it for another purpose, so neither an old record nor a
- * copied one can be mistaken for an erasure marker.
+ * An erasure marker is a tombstone that makes every replica remove the earlier records of its key. No release has accepted the attribute
+ * "delete horizon" from a producer or set it for another purpose, so neither an old nor a copied record can pass for a marker.
  */
 export function isErasureMarker(bytes: Uint8Array, position: number): boolean {
   return hasDeleteHorizon(bytes, position)

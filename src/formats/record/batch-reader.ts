@@ -1,4 +1,7 @@
 // Reads record batches: finds where each begins, and decodes its records, either all at once or one by one with a cursor.
+//
+// A record is: length, attributes (one unused byte), timestamp delta, offset delta, key, value, header count, headers. The numbers are
+// zig-zag varints (the sign is in bit 0), and each key or value follows its length, which is -1 for null.
 
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -242,6 +245,7 @@ export class RecordCursor {
 
   /**
    * The fast path, three times as fast as `#readRecordSlowPath`: a valid record with short varints and no offset gap.
+   * `body` (the record's length), `time`, `delta`, `key` and `value` hold those varints, still in zig-zag form.
    * @returns false, with the cursor unchanged, for any other record.
    */
   #tryReadRecordFastPath(index: number): boolean {
@@ -271,6 +275,7 @@ export class RecordCursor {
       return false
     const keyBytes = (key >> 1) ^ -(key & 1)
     const valueBytes = (value >> 1) ^ -(value & 1)
+    // The slow path takes an invalid negative length, and a record whose offset delta is not its index or does not ascend.
     if (
       (body & 1) !== 0 ||
       keyBytes < -1 ||
@@ -379,6 +384,7 @@ export class RecordCursor {
     return this.#view(read.position - read.value, read.value)
   }
 
+  /** Only a batch with more offsets than records, as after compaction, may skip offsets. They must still ascend within its range. */
   #checkOffsetDelta(offsetDelta: number): void {
     if (this.#lastOffsetDelta < this.recordsCount) {
       throw this.#malformedError(`its offset delta is ${offsetDelta} instead of ${this.#recordIndex}`)

@@ -157,6 +157,7 @@ export function validateBatches(
   options: BatchValidationOptions & RecordValidationOptions,
 ): void {
   const { cpu, checkRecords = true, needsKeys = false, timestampBounds = null } = options
+  // The strict decoders also refuse what Kafka's Java client cannot read. Stored batches may be older than that rule.
   const codecs = options.origin === 'producer' ? (cpu.strict ?? cpu) : cpu
   let decompressedBytes = 0
   let decompressedCount = 0
@@ -205,6 +206,7 @@ function checkAttributes(bytes: Uint8Array, position: number): void {
   if ((attributes & RESERVED_ATTRIBUTES_MASK) !== 0) {
     throw batchError('INVALID_RECORD', position, `has reserved attribute bits set: ${hex(attributes)}`)
   }
+  // This throws for an unknown compression type.
   compressionOf(bytes, position)
 }
 
@@ -252,6 +254,7 @@ function checkProducerFields(bytes: Uint8Array, position: number, origin: BatchO
   }
   const producerEpoch = producerEpochOf(bytes, position)
   const baseSequence = baseSequenceOf(bytes, position)
+  // Transaction markers, and the offsets that a group coordinator writes for a transaction, have no sequence.
   const sequenceMin = origin === 'log' && isTransactional(bytes, position) ? NO_SEQUENCE : 0
   if (producerId >= 0 && producerEpoch >= 0 && baseSequence >= sequenceMin) return
   throw batchError(

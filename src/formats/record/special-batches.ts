@@ -1,4 +1,5 @@
-// The batches that a broker writes in place of a producer's: empty batches, transaction markers and erasure markers.
+// The batches that a broker builds itself. An empty batch stands for offsets whose records are removed or hidden. A transaction marker is
+// the control batch that commits or aborts a transaction in one partition. An erasure marker is a tombstone that erases a key.
 
 import { assert } from '../../base/assert.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
@@ -101,6 +102,7 @@ export function clipLeadingEmptyBatch(
   return sizeBytes === bytes.length ? [clipped] : [clipped, bytes.subarray(sizeBytes)]
 }
 
+/** The size of every transaction marker. */
 export const MARKER_BYTES = 78
 
 /** The transactional bit and the control bit. */
@@ -171,7 +173,8 @@ export function readMarker(bytes: Uint8Array, position: number): TransactionMark
 
 /**
  * Builds the batch that a leader appends to erase a key. It makes every replica remove the key's earlier records (ADR 100). The batch has
- * one tombstone, and Kafka's attribute "delete horizon".
+ * one tombstone, and Kafka's attribute "delete horizon". By `id` the leader recognizes a retry, and by `callNumber`, which is stored as
+ * the base sequence, a client recognizes the marker of its own call.
  */
 export function erasureMarker(
   {
