@@ -17,10 +17,11 @@ export interface HistoryEvent {
   readonly record: MetadataRecord
 }
 
-type PartitionState = Pick<
-  PartitionImage,
-  'isr' | 'elr' | 'leader' | 'leaderEpoch' | 'synced' | 'observers' | 'reassignment'
->
+interface PartitionState
+  extends Pick<PartitionImage, 'isr' | 'elr' | 'leader' | 'synced' | 'observers' | 'reassignment'> {
+  /** null if no record has named it yet. */
+  readonly leaderEpoch: number | null
+}
 
 /** What is known of the partition before the first available record. */
 export interface InitialPartition {
@@ -49,8 +50,12 @@ export class PartitionHistory {
 
   /** Call for every batch of the metadata log, in order. */
   addBatch(metadataOffset: MetadataOffset, records: readonly MetadataRecord[]): void {
+    const { topicId } = this.#topicPartition
+    const createsTopic = records.some(
+      (record) => record.type === 'topic-created' && record.topicId === topicId,
+    )
     for (const record of records) {
-      const what = this.#describeRecord(record)
+      const what = this.#describeRecord(record, createsTopic)
       if (what.length === 0) continue
       const cause = 'cause' in record ? record.cause : null
       this.#events.push({
@@ -65,7 +70,7 @@ export class PartitionHistory {
     }
   }
 
-  #describeRecord(record: MetadataRecord): readonly string[] {
+  #describeRecord(record: MetadataRecord, createsTopic: boolean): readonly string[] {
     switch (record.type) {
       case 'topic-created':
         if (record.topicId === this.#topicPartition.topicId) this.#topicName = record.name
@@ -79,7 +84,7 @@ export class PartitionHistory {
           ? [`The settings of topic ${this.#topicName} changed.`]
           : []
       case 'partition-created':
-        return this.#isThisPartition(record) ? this.#describeCreation(record) : []
+        return this.#isThisPartition(record) ? this.#describeCreation(record, createsTopic) : []
       case 'partition-restored':
         return this.#isThisPartition(record) ? this.#describeRestore(record) : []
       case 'partition-changed':
@@ -103,13 +108,16 @@ export class PartitionHistory {
     return this.#replicas.includes(brokerId)
   }
 
-  #describeCreation(record: MetadataRecordOf<'partition-created'>): readonly string[] {
+  #describeCreation(record: MetadataRecordOf<'partition-created'>, createsTopic: boolean): readonly string[] {
     const { replicas, isr, leader, synced, observers } = record
     this.#replicas = replicas
-    this.#state = { isr, elr: [], leader, leaderEpoch: 0, synced, observers, reassignment: null }
+    // A partition that is added later starts at the epoch of a forced recovery, if there was one. Its record does not tell.
+    const leaderEpoch = createsTopic ? 0 : null
+    const leads = createsTopic ? 'leads in leader epoch 0' : 'leads'
+    this.#state = { isr, elr: [], leader, leaderEpoch, synced, observers, reassignment: null }
     return [
       `${this.#topicName}/${record.partition} was created with replicas ${replicas.join(', ')}.`,
-      leader === null ? 'The partition has no leader.' : `Broker ${leader} leads in leader epoch 0.`,
+      leader === null ? 'The partition has no leader.' : `Broker ${leader} ${leads}.`,
     ]
   }
 
@@ -206,8 +214,8 @@ function describeLeaderChange(
   { leader, leaderEpoch, isr, elr }: PartitionChanged,
 ): readonly string[] {
   if (leader === before.leader) {
-    if (leaderEpoch === before.leaderEpoch) return []
-    return [`Broker ${leader ?? '-'} leads on, in leader epoch ${leaderEpoch}.`]
+    if (leader === null || leaderEpoch === before.leaderEpoch) return []
+    return [`Broker ${leader} leads on, in leader epoch ${leaderEpoch}.`]
   }
   if (leader === null) {
     return [

@@ -89,6 +89,25 @@ function tell(batches: readonly (readonly MetadataRecord[])[]): readonly string[
 }
 
 describe('PartitionHistory', () => {
+  it('a partition that is added to its topic later -> no leader epoch is claimed before a record names it', () => {
+    expect(
+      tell([[CREATED[0]!], [CREATED[1]!], [changed({ isr: [1, 2, 3], leader: 1, leaderEpoch: 70 })]]),
+    ).toEqual([
+      '2: orders/0 was created with replicas 1, 2, 3. Broker 1 leads.',
+      '3: Broker 1 leads on, in leader epoch 70.',
+    ])
+  })
+
+  it('the replicas of a partition without a leader change -> nobody is said to lead on', () => {
+    const leaderless = { isr: [1], leader: null, leaderEpoch: 1 }
+    const told = tell([
+      CREATED,
+      [changed(leaderless)],
+      [changed({ ...leaderless, leaderEpoch: 2, replicas: [1, 2] })],
+    ])
+    expect(told.at(-1)).toBe('3: Broker 3 left the replicas, which are 1, 2 now.')
+  })
+
   it('a life from creation to deletion -> each change as a sentence, with its offset', () => {
     expect(
       tell([
