@@ -125,7 +125,7 @@ const CREATE_PARTITIONS_OPTIONS = {
 export type CreatePartitionsOptions = OptionsInput<typeof CREATE_PARTITIONS_OPTIONS>
 
 const LIST_TOPICS_OPTIONS = {
-  /** Whether to list the internal topics `__consumer_offsets` and `__transaction_state` too. Default false. */
+  /** Whether to list the internal topics too: `__consumer_offsets`, `__transaction_state` and `__vltava*`. Default false. */
   internal: booleanOption(false),
   ...TIMEOUT_OPTIONS,
 } as const
@@ -404,7 +404,7 @@ export class Admin {
     return await listMoves(call)
   }
 
-  /** Lists the topics, sorted by name. `__consumer_offsets` and `__transaction_state` are included only with `internal: true`. */
+  /** Lists the topics, sorted by name. Internal topics, such as `__consumer_offsets`, are included only with `internal: true`. */
   async listTopics(options: ListTopicsOptions = {}): Promise<readonly TopicListing[]> {
     const { internal, ...rest } = resolveOptions(LIST_TOPICS_OPTIONS, options, 'listTopics')
     const call = startCall(this.#context, rest, 'listTopics')

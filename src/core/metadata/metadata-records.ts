@@ -265,7 +265,7 @@ export const metadataRecordSchema = union({
     partition: partitionIndexSchema,
     isr: replicas,
     leader: nullable(nodeIdSchema),
-    /** Incremented for each new leader, and for each new broker epoch of the leader. */
+    /** Incremented for each new leader, each new broker epoch of the leader, each change of the replicas, and at the end of a reassignment. */
     leaderEpoch: leaderEpochSchema,
     partitionEpoch: partitionEpochSchema,
     cause: causeSchema,

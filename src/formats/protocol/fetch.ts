@@ -247,7 +247,7 @@ export const read = defineApi({
      * it. If any is `lost` or `unwritten`, no records are returned.
      */
     verdicts: list(oneOf(['met', 'behind', 'lost', 'unwritten']), CONSISTENCY_TOKEN_EPOCHS_MAX),
-    /** The replica's high watermark. For monotonic reads, pass it in the next request's `after`. */
+    /** The replica's high watermark, or its last stable offset under `read_committed`. For monotonic reads, pass it in the next request's `after`. */
     committed: logPositionSchema,
     /** Where the result begins: at `from`, or after the offsets without records that follow it. The first batch may begin below it. */
     firstOffset: offsetSchema,

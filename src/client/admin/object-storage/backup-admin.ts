@@ -223,7 +223,7 @@ export class BackupAdmin {
     return requireComplete(backupId, await waitWhileRunning(call, backupId, onProgress))
   }
 
-  /** Lists the cluster's backups, oldest first. With `from`, it lists the complete backups of all clusters in that store. */
+  /** Lists the cluster's backups, oldest first. With `from`, it lists the backups of all clusters in that store. */
   async list(options: ListBackupsOptions = {}): Promise<readonly BackupDescription[]> {
     const { from: url, ...rest } = resolveOptions(LIST_BACKUPS_OPTIONS, options, 'backups.list')
     const call = startCall(this.#context, rest, 'backups.list')
