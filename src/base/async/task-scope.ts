@@ -203,6 +203,7 @@ export class TaskScope {
     const run = new TaskRun(task.name, this, clock)
     let timer: Timer | null = null
     let isRunning = false
+    // Both ask for another run. `isWoken` waits out a backoff; `skipsBackoff`, which `runNow` and the timer set, does not.
     let isWoken = false
     let skipsBackoff = false
     const isDue = (): boolean =>
