@@ -17,24 +17,24 @@ export type TargetAssignment = ReadonlyMap<PartitionKey, string>
 
 interface CandidateMember {
   readonly member: Subscriber
-  /** How many more sets of co-assigned partitions the member gets from the topics of this pool. */
-  partitionSetsToReceive: number
-  /** How many sets of co-assigned partitions the member has in total, across all topics that are balanced together. */
+  /** How many more units the member gets from the topics of this pool. */
+  unitsToReceive: number
+  /** How many units the member has in total, across all topics that are balanced together. */
   readonly load: { units: number }
 }
 
 /** Partitions that go to the same member. */
-interface CoAssignedPartitions {
+interface Unit {
   readonly partitions: readonly PartitionInfo[]
-  /** The racks that have a replica of every partition in this set. */
+  /** The racks that have a replica of every partition in this unit. */
   readonly racks: readonly string[]
   readonly previousOwner: CandidateMember | undefined
 }
 
 /** Partitions of the topics that have the same subscribers. */
-interface SameSubscribersTopicPool {
+interface Pool {
   readonly candidates: readonly CandidateMember[]
-  readonly units: readonly CoAssignedPartitions[]
+  readonly units: readonly Unit[]
 }
 
 interface AssignorInput {
@@ -61,7 +61,7 @@ export function assign(assignor: AssignorName, input: AssignorInput): Map<Partit
 function poolTopicsBySubscribers(
   assignor: AssignorName,
   { members, catalog, previous }: AssignorInput,
-): readonly SameSubscribersTopicPool[] {
+): readonly Pool[] {
   // Members with the same pattern share one array of topics, so a thousand of them cost as much here as one.
   const membersByTopicList = new Map<readonly TopicName[], number[]>()
   for (const [i, { topics }] of members.entries()) getOrAdd(membersByTopicList, topics).push(i)
@@ -86,14 +86,14 @@ function poolTopicsBySubscribers(
       .map(
         (i): CandidateMember => ({
           member: members[i]!,
-          partitionSetsToReceive: 0,
+          unitsToReceive: 0,
           load: assignor === 'range' ? { units: 0 } : loads[i]!,
         }),
       )
     const byMemberId = new Map<string | undefined, CandidateMember>(
       candidates.map((candidate) => [candidate.member.memberId, candidate]),
     )
-    const units = groupCoAssignedPartitions(assignor, topics).map((partitions): CoAssignedPartitions => {
+    const units = splitIntoUnits(assignor, topics).map((partitions): Unit => {
       let { racks } = partitions[0]!
       let previousOwner: CandidateMember | undefined
       for (const partition of partitions) {
@@ -106,11 +106,8 @@ function poolTopicsBySubscribers(
   })
 }
 
-/** Splits partitions into sets that go to one member, ordered by partition index so that consecutive sets span all topics. */
-function groupCoAssignedPartitions(
-  assignor: AssignorName,
-  topics: readonly TopicInfo[],
-): readonly PartitionInfo[][] {
+/** The units are ordered by partition index, so that consecutive ones span all topics. */
+function splitIntoUnits(assignor: AssignorName, topics: readonly TopicInfo[]): readonly PartitionInfo[][] {
   const units: PartitionInfo[][] = []
   for (let index = 0, left = topics; left.length > 0; index++) {
     if (assignor === 'range') units.push(left.map(({ partitions }) => partitions[index]!))
@@ -121,14 +118,14 @@ function groupCoAssignedPartitions(
 }
 
 /** Decides how many units each member gets from each pool, but not yet which. */
-function balanceMemberLoads(pools: readonly SameSubscribersTopicPool[]): void {
+function balanceMemberLoads(pools: readonly Pool[]): void {
   for (const { units } of pools)
     for (const { previousOwner } of units)
-      if (previousOwner !== undefined) addPartitionSetsToReceive(previousOwner, 1)
-  // Count each unowned partition set towards the least loaded member, starting with the topics that have the fewest subscribers.
+      if (previousOwner !== undefined) addUnitsToReceive(previousOwner, 1)
+  // Count each unowned unit towards the least loaded member, starting with the topics that have the fewest subscribers.
   for (const { units, candidates } of pools.toSorted((a, b) => a.candidates.length - b.candidates.length))
     for (const { previousOwner } of units)
-      if (previousOwner === undefined) addPartitionSetsToReceive(leastLoaded(candidates), 1)
+      if (previousOwner === undefined) addUnitsToReceive(leastLoaded(candidates), 1)
   // Even out the members' shares of partitions. Terminates because each move lowers the sum of the squared loads.
   for (let hasMoved = true; hasMoved; ) {
     hasMoved = false
@@ -140,10 +137,10 @@ function shiftLoadToLeastLoaded(candidates: readonly CandidateMember[]): boolean
   const to = leastLoaded(candidates)
   let from = to
   for (const candidate of candidates)
-    if (candidate.partitionSetsToReceive > 0 && candidate.load.units > from.load.units) from = candidate
+    if (candidate.unitsToReceive > 0 && candidate.load.units > from.load.units) from = candidate
   if (from.load.units - to.load.units < 2) return false
-  addPartitionSetsToReceive(from, -1)
-  addPartitionSetsToReceive(to, 1)
+  addUnitsToReceive(from, -1)
+  addUnitsToReceive(to, 1)
   return true
 }
 
@@ -151,8 +148,8 @@ function leastLoaded(candidates: readonly CandidateMember[]): CandidateMember {
   return candidates.reduce((best, candidate) => (candidate.load.units < best.load.units ? candidate : best))
 }
 
-function addPartitionSetsToReceive(candidate: CandidateMember, units: number): void {
-  candidate.partitionSetsToReceive += units
+function addUnitsToReceive(candidate: CandidateMember, units: number): void {
+  candidate.unitsToReceive += units
   candidate.load.units += units
 }
 
@@ -160,10 +157,7 @@ function addPartitionSetsToReceive(candidate: CandidateMember, units: number): v
  * Gives each unit to the first of these that has room: its previous owner if that is rack-local, a member in the rack of one of its
  * replicas, its previous owner, or any member.
  */
-function assignPoolPartitions(
-  { candidates, units }: SameSubscribersTopicPool,
-  target: Map<PartitionKey, string>,
-): void {
+function assignPoolPartitions({ candidates, units }: Pool, target: Map<PartitionKey, string>): void {
   const inRack = new Map<string | null, CandidateMember[]>()
   for (const { racks } of units) for (const rack of racks) getOrAdd(inRack, rack)
   const all = candidates.toReversed()
@@ -171,7 +165,7 @@ function assignPoolPartitions(
   // If the member's rack holds no replica at all, every partition counts as rack-local for it.
   const isRackLocal = ({ member: { rack } }: CandidateMember, racks: readonly string[]): boolean =>
     rack === null || !inRack.has(rack) || racks.includes(rack)
-  const choices: readonly ((unit: CoAssignedPartitions) => CandidateMember | undefined)[] = [
+  const choices: readonly ((unit: Unit) => CandidateMember | undefined)[] = [
     ({ previousOwner, racks }) =>
       previousOwner !== undefined && isRackLocal(previousOwner, racks) ? previousOwner : undefined,
     ({ racks }) =>
@@ -185,8 +179,8 @@ function assignPoolPartitions(
   for (const choose of choices) {
     left = left.filter((unit) => {
       const candidate = choose(unit)
-      if (candidate === undefined || candidate.partitionSetsToReceive === 0) return true
-      candidate.partitionSetsToReceive--
+      if (candidate === undefined || candidate.unitsToReceive === 0) return true
+      candidate.unitsToReceive--
       for (const { key } of unit.partitions) target.set(key, candidate.member.memberId)
       return false
     })
@@ -195,7 +189,7 @@ function assignPoolPartitions(
 
 /** Pops members that have their full share of partitions, and returns the first that does not. */
 function nextMemberWithCapacity(stack: CandidateMember[]): CandidateMember | undefined {
-  while (stack.at(-1)?.partitionSetsToReceive === 0) stack.pop()
+  while (stack.at(-1)?.unitsToReceive === 0) stack.pop()
   return stack.at(-1)
 }
 

@@ -193,7 +193,11 @@ export class ClassicGroup {
 
   /**
    * Handles JoinGroup. A request without a member id gets a generated one. If it has an instance id, it is a *takeover*: a static member's
-   * new process replaces any earlier one. A known member whose subscription is unchanged may get its response without a rebalance.
+   * new process replaces any earlier one. The first of these that applies decides the response:
+   * 1. The group is full. The request is refused, and a known member is also removed.
+   * 2. A new member without an instance id gets its id with MEMBER_ID_REQUIRED, if its client supports that, and must join again.
+   * 3. A known member that needs no rebalance (`#canRejoinWithoutRebalance`) gets the current generation at once.
+   * 4. The group rebalances, and the request stays pending until the join phase is complete.
    */
   join(request: JoinRequest, pendingRequestId: RequestId, ctx: CoordinatorContext): void {
     const { info, protocols, isMemberIdGenerated } = request
@@ -221,7 +225,7 @@ export class ClassicGroup {
       this.#addPendingMemberId(member, ctx)
       return
     }
-    const leaderId = this.#leaderId
+    const previousLeaderId = this.#leaderId
     if (previous !== undefined) this.#replaceMember(previous, member, ctx)
     this.#pendingMemberIdExpiryMs.delete(info.memberId)
     if (!skipsRebalance) this.#prepareRebalance(ctx)
@@ -231,16 +235,16 @@ export class ClassicGroup {
     else if (request.canSkipAssignment)
       respond(member, { ...this.#joinResult(member), skipAssignment: this.#isLeader(member) }, ctx)
     // Clients before KIP-814 get the previous leader id, so that they do not compute an assignment that would be ignored.
-    else respond(member, { ...this.#joinResult(member), leaderId, members: [] }, ctx)
+    else respond(member, { ...this.#joinResult(member), leaderId: previousLeaderId, members: [] }, ctx)
   }
 
   sync(request: SyncRequest, pendingRequestId: RequestId, ctx: CoordinatorContext): void {
     const member = this.#validateMember(request)
     if (this.#phase === 'joining') throw this.#rebalanceError()
-    if (
-      (request.protocolType ?? this.#protocolType) !== this.#protocolType ||
-      (request.protocol ?? this.#protocol) !== this.#protocol
-    )
+    // Before version 5, a SyncGroup names no protocol, and so stands for that of the group.
+    const protocolType = request.protocolType ?? this.#protocolType
+    const protocol = request.protocol ?? this.#protocol
+    if (protocolType !== this.#protocolType || protocol !== this.#protocol)
       throw this.#protocolError(`uses the protocol ${this.#protocol} of type ${this.#protocolType}`)
     if (this.#phase === 'syncing' && this.#isLeader(member)) this.#applyLeaderAssignments(request, ctx)
     if (member.pendingRequestId !== null) respond(member, this.#rebalanceError(), ctx)
@@ -342,8 +346,9 @@ export class ClassicGroup {
     { nowMs }: CoordinatorContext,
   ): Member | undefined {
     if (isMemberIdGenerated) return this.#findStaticMember(info)
-    if (info.instanceId === null && nowMs < (this.#pendingMemberIdExpiryMs.get(info.memberId) ?? nowMs))
-      return undefined
+    const pendingUntilMs = this.#pendingMemberIdExpiryMs.get(info.memberId)
+    const isPendingId = pendingUntilMs !== undefined && nowMs < pendingUntilMs
+    if (info.instanceId === null && isPendingId) return undefined
     const found = this.#find(info)
     if (found instanceof VltavaError) throw found
     if (found.info.instanceId !== info.instanceId) throw unknownMemberError(this.#groupId)
@@ -461,7 +466,7 @@ export class ClassicGroup {
   #rebalance(ctx: CoordinatorContext): void {
     this.#prepareRebalance(ctx)
     if (this.#joinDeadlineMs === NEVER) this.#joinDeadlineMs = this.#rebalanceDeadlineMs(ctx)
-    const isDelayed = this.size > 0 && ctx.nowMs < (this.#initialDelayEndMs ?? ctx.nowMs)
+    const isDelayed = this.size > 0 && this.#initialDelayEndMs !== null && ctx.nowMs < this.#initialDelayEndMs
     if (!isDelayed && this.#memberList.every(({ pendingRequestId }) => pendingRequestId !== null))
       this.#completeJoin(ctx)
   }

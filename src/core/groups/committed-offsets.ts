@@ -9,6 +9,8 @@
 //
 // An offset is pending while the transaction that wrote it is open. A partition with a pending offset is unstable. Methods that take `ctx`
 // add the records for the offsets topic to `ctx.records`, and look topics up in `ctx.catalog`.
+//
+// The functions at the end use leader epochs to find committed offsets that lie past records which the log has lost.
 import type { LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName } from '../../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX, TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
 import type { CoordinatorContext, PartitionSet, TopicCatalog, TopicIdentity, TopicInfo } from './context.ts'

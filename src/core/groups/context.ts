@@ -1,5 +1,5 @@
 // The group coordinator's core is a pure state machine. Each of its operations, such as a heartbeat or a commit, gets a
-// `CoordinatorContext`. That supplies the time, the topics and the settings, and collects the effects for the shell to carry out. An
+// `CoordinatorContext`. That supplies the time, the topics and the settings, and collects the effects for the broker to carry out. An
 // operation that throws has changed nothing.
 //
 // The functions at the end convert between two forms of a set of partitions: a list by topic, and a set of keys, which are strings that

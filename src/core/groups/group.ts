@@ -226,14 +226,15 @@ export class Group {
   }
 
   /**
-   * Checks and stores each offset, and throws if the sender may not commit at all. A partition is *unstable* while an open transaction has
-   * a pending offset for it.
+   * Checks all offsets, and then stores those that passed. Throws if the sender may not commit at all. An offset must be valid, a new
+   * partition must fit within PARTITIONS_PER_GROUP_MAX, and any growth within the memory budget, in that order. A partition is *unstable*
+   * while an open transaction has a pending offset for it.
    */
   commit(request: OffsetCommitRequest, ends: LogEndsByPartition, ctx: CoordinatorContext): CommitResults {
     this.requireNotShare('GROUP_ID_NOT_FOUND')
     const mayCommit = this.#mayCommitPredicate(request, ctx)
     const { positions, initial, producerId } = request
-    let slotsLeft: number | undefined
+    let partitionsLeft: number | undefined
     let freeBytes = ctx.freeOffsetBytes ?? Number.POSITIVE_INFINITY
     const checked = positions.map((entry) => {
       const info = ctx.catalog.byId(entry.topicId)
@@ -244,8 +245,8 @@ export class Group {
         return null
       let error = validateOffset(entry, info, mayCommit, ends)
       if (error === null && !this.offsets.includes(topic, entry.partition)) {
-        slotsLeft ??= PARTITIONS_PER_GROUP_MAX - this.offsets.sizeWithPending()
-        if (slotsLeft-- <= 0) error = this.#tooManyOffsetsError()
+        partitionsLeft ??= PARTITIONS_PER_GROUP_MAX - this.offsets.sizeWithPending()
+        if (partitionsLeft-- <= 0) error = this.#tooManyOffsetsError()
       }
       const addedBytes =
         committedOffsetBytes(entry) - committedOffsetBytes(this.#replacedOffset(topic, entry, producerId))

@@ -87,8 +87,11 @@ export class PermitPool {
   }
 
   /**
-   * Takes one leader's report, and decides how many permits it gets. It first frees the permits of the leaders that have been silent for
-   * too long. The tokens of the permits that this leader gives back go into the bucket again.
+   * Takes one leader's report, and decides how many permits it gets:
+   * 1. It frees the permits of the leaders that have been silent for too long.
+   * 2. It replaces the partition's account by the report. The tokens of the permits that the leader gives back go into the bucket again.
+   * 3. It grants what the partition's turn yields (`neededCount`), and spares on top if the queue is far from its limits.
+   * 4. It takes a token from the bucket for each granted permit.
    */
   report(
     key: PartitionKey,
@@ -127,6 +130,7 @@ export class PermitPool {
     const { count: neededCount, offered, missingTokens } = this.#takeTurns(key, tokens, limits, nowMs)
     const { surplus, sparesMax } = this.#spares(tokens, limits, nowMs)
     const count = neededCount + Math.max(0, Math.min(spareCount, surplus, sparesMax - unusedCount))
+    // A grant sends the partition to the back. An idle one that has no place is forgotten.
     if (count > 0 || (isIdle && !hasPlace)) this.#accounts.delete(key)
     if (count > 0) {
       const counts = { lockCount, unusedCount: unusedCount + count, wantedCount: wantedCount - neededCount }

@@ -198,6 +198,7 @@ export interface RecordBytes {
   readonly value: Uint8Array | null
 }
 
+/** The last two arguments of `write` are the version, and whether it is flexible (has tagged fields). Keys are never flexible. */
 export function encodeRecord(record: GroupRecord): RecordBytes {
   if (isShareRecord(record) || record.type === 'retry-progress')
     return { key: encodeShareKey(record), value: encodeShareValue(record) }

@@ -50,7 +50,7 @@ export interface TopicSubscription {
   readonly options: QueueOptions | null
   /** The options whose stored values stay. */
   readonly leftOut?: readonly ResettableOption[] | undefined
-  /** For a retry topic: the topic whose replays it brings. The options that are left out follow that topic. */
+  /** For a *retry topic*, which brings replayed dead letters: the topic that they came from. The options that are left out follow it. */
   readonly source?: TopicName | undefined
 }
 
@@ -107,6 +107,7 @@ export class ShareTopics {
       const before = this.#topics.get(topic)
       const info = catalog.byName(topic)
       if (isPinned && before?.startRule) continue
+      // A retry topic inherits the stored options of its source topic.
       const stored = (this.#topics.get(source) ?? before)?.options
       const merged = options === null ? stored : mergeOptions(stored, options, leftOut, caller.config)
       const ordersByKey = (options?.ordersByKey ?? stored?.ordersByKey) || undefined
@@ -195,7 +196,10 @@ export class ShareTopics {
   }
 }
 
-/** @param stored undefined for a topic that is new to the queue */
+/**
+ * The requested options, with the stored values for those that the worker has left out.
+ * @param stored undefined for a topic that is new to the queue
+ */
 function mergeOptions(
   stored: QueueOptions | undefined,
   requested: QueueOptions,

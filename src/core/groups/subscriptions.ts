@@ -1,5 +1,5 @@
-// Helpers for the subscriptions of a group's members, which name the topics that each member wants. They tell the coordinator which topics
-// the group reads, whether a subscription or a topic has changed, which assignor to use, and how long it must pause between runs.
+// Helpers for the subscriptions of a group's members, which name the topics that each member wants. They tell the coordinator whether a
+// subscription or a topic has changed, and which topics a member gets through its *pattern*, a regular expression.
 //
 // A pattern of Kafka's members is resolved for the whole group (ADR 51): the heartbeat that first sees a change updates every member with
 // that pattern, in one rebalance. Those members get only the matching topics that all of them may describe. The matches have no record of
