@@ -1,6 +1,6 @@
 // Checks what became of each value in a history, the list of what test clients did and observed. Each offset has one value, and each value
-// one offset. A value that was read was also sent, one that was acknowledged is not lost, and a group's committed transactions consume none
-// twice.
+// one offset. A value that was read was also sent, one that was acknowledged is not lost, and no group member consumes one twice in
+// committed transactions.
 //
 // A *process* is one client, an *event* is an index into the history, and a finding's `key` names its partition. A *rank* is the index of
 // an offset among all offsets that were observed in that partition. The *final phase* is the end of a test, in which all faults are healed
@@ -127,6 +127,7 @@ export function checkLostWrites(
   const lost = new Map<ObservedLog, Set<HistoryValue>>()
   for (const log of logsByPartition.values()) {
     const { key, order, successfullyReadValues, writerByValue } = log
+    // The furthest record that any process has read.
     let lastReadRank = -1
     let lastReadValue: HistoryValue = ''
     for (const value of successfullyReadValues) {
