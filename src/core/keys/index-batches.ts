@@ -3,6 +3,8 @@
 // A record gets an entry for its key. The first record of an item, which is the batch of one `append`, also gets an entry for the item's
 // id, and one for its send id if it has one. A send id tells the retry of a send from a later send that uses the same id again. An erasure
 // marker has a key and an id but no send id, and gets two further entries by which erasures are found.
+//
+// `findMisplacedKey` is the check that an existing topic must pass before it gets a key index.
 import { fromByteString } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'

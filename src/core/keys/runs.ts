@@ -146,6 +146,7 @@ export class RunSearch {
   readonly #count: number
   readonly #hash: KeyHash
   readonly #offset: Offset
+  /** The blocks that are left to search (the end is exclusive), and the bounds of the high words of their hashes. */
   #firstBlock: number
   #endBlock: number
   #lowestHash: number
@@ -197,6 +198,7 @@ export class RunSearch {
     const at = (before - 1) * ENTRY_WORDS
     this.countBefore = block * BLOCK_ENTRIES + before
     this.predecessor = compareToHash(words, at, this.#hash) === 0 ? readEntry(words, at) : null
+    // If the block also has a later entry, the place is found. Otherwise it may lie in a later block.
     this.#firstBlock = before < entryCount ? this.#endBlock : block + 1
     this.#lowestHash = words[at]!
   }
