@@ -49,8 +49,8 @@ export function checkAcknowledgements(
       const range = ranges.all[i]
       if (range === undefined || range.firstOffset > offset) return notHeldError(offset, null)
       const { lock } = range
-      if (lock?.memberId !== memberId || (lockId ?? lock.lockId) !== lock.lockId)
-        return notHeldError(offset, range)
+      const isOtherDelivery = lockId !== undefined && lockId !== lock?.lockId
+      if (lock?.memberId !== memberId || isOtherDelivery) return notHeldError(offset, range)
       offset = range.lastOffset + 1
     }
   }

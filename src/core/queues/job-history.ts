@@ -39,7 +39,7 @@ interface MutableList {
 }
 
 export class JobHistory {
-  /** The limit of each list. The shell lowers it to `plain` for a topic without a key index, and while the broker is short of memory. */
+  /** The limit of each list. The broker lowers it to `plain` for a topic without a key index, and while it is short of memory. */
   entriesMax: number = JOB_HISTORY_ENTRIES.indexed
   readonly #outcomes: MutableList
   readonly #attempts: MutableList

@@ -147,7 +147,8 @@ export class CopyIndex {
   add(firstOffset: Offset, endOffset: Offset, hashes: readonly number[]): void {
     const chunks = this.#chunks
     const at = chunks.findLastIndex((chunk) => chunk.endOffset <= firstOffset) + 1
-    if ((chunks[at]?.firstOffset ?? endOffset) < endOffset) return
+    const next = chunks[at]
+    if (next !== undefined && next.firstOffset < endOffset) return
     chunks.splice(at, 0, { firstOffset, endOffset, hashes: Uint32Array.from(hashes) })
     this.sizeBytes += CopyIndex.chunkBytes(hashes.length)
   }

@@ -107,9 +107,10 @@ export class KeyOrder {
   /** @param after null if the records are finished */
   onRangeChange({ firstOffset, lastOffset, state }: RecordRange, after: RecordRange | null): void {
     const isAvailable = after?.state === 'available'
-    if (after !== null && isAvailable === (state === 'available')) return
+    const wasAvailable = state === 'available'
+    if (after !== null && isAvailable === wasAvailable) return
     if (after === null && lastOffset >= this.#scanOffset) this.holdUnscanned()
-    if (state === 'available') {
+    if (wasAvailable) {
       const index = this.#indexAt(firstOffset)
       this.#ready.splice(index, this.#indexAt(lastOffset + 1) - index)
     }
@@ -117,7 +118,7 @@ export class KeyOrder {
       const entry = this.#entries.get(offset)!
       entry.isAvailable = isAvailable
       if (after === null) this.#unsent.finished.push(entry)
-      else this.#offer(entry)
+      else this.#addIfReady(entry)
     }
   }
 
@@ -136,7 +137,7 @@ export class KeyOrder {
       if (next !== null) {
         next.previous = previous
         next.turn = ++this.#turnCount
-        this.#offer(next)
+        this.#addIfReady(next)
       } else if (previous === null) this.#lastByKey.delete(keyHash)
       else this.#lastByKey.set(keyHash, previous)
     }
@@ -158,7 +159,7 @@ export class KeyOrder {
     return Math.min(this.#unsent.heldFromOffset, this.#inFlight.heldFromOffset)
   }
 
-  #offer({ offset, isAvailable, previous }: Entry): void {
+  #addIfReady({ offset, isAvailable, previous }: Entry): void {
     if (isAvailable && previous === null) this.#ready.splice(this.#indexAt(offset), 0, offset)
   }
 

@@ -5,8 +5,8 @@
 // Unlike in Kafka, the distance between the oldest unfinished record and the newest delivered one has no limit. Acquired records, records
 // in backoff, ranges and pending dead letters each have a limit of their own, so a slow record stops nothing (Q-06, Q-07).
 //
-// The shell stores snapshots of this state at the group's coordinator. The state runs ahead of what is stored, and is never rolled back. An
-// acknowledgement is confirmed once a snapshot of its `revision` or a later one is stored. Deliveries are stored only with
+// The broker stores snapshots of this state at the group's coordinator. The state runs ahead of what is stored, and is never rolled back.
+// An acknowledgement is confirmed once a snapshot of its `revision` or a later one is stored. Deliveries are stored only with
 // `persistsDeliveries`, which counts an attempt even if the job crashes the broker's own process (ADR 104).
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -187,7 +187,7 @@ export class SharePartition {
   /**
    * With order by key, only the oldest unfinished record of each key is ready for delivery. To know which those are, the leader scans the
    * keys ahead of the deliveries. Ready records go out by offset, except in a turn, when the one that has waited longest goes first. The
-   * shell reports each write of the state to this object. null unless the policy orders by key.
+   * broker reports each write of the state to this object. null unless the policy orders by key.
    */
   get order(): KeyOrder | null {
     return this.#order
@@ -303,7 +303,11 @@ export class SharePartition {
     return range === null ? null : range.firstOffset
   }
 
-  /** Locks records for the member: those that were delivered before, and then new ones. */
+  /**
+   * Locks records for the member: those that were delivered before, and then new ones. Offsets without a record are finished on the way,
+   * and the last attempt of an abandoned record is acquired alone. `wanted` is what the request still asks for, and `freeCount` what the
+   * limits on locks and permits still allow. Only `freeCount` is strict: a response of whole batches may have more than `wanted`.
+   */
   acquire(request: AcquireRequest, source: RecordSource): AcquiredRecords[] {
     const { memberId, lockId, maxRecords, nowMs } = request
     const acquired: AcquiredRecords[] = []

@@ -294,7 +294,7 @@ export interface LogShape {
 /**
  * Fits the stored state of a share partition to the log of the leader that loads it. After an unclean election, the log may have other
  * records at offsets that the queue has finished, and those must be delivered (Q-25). The state has the leader epochs of the log that it
- * was written for, so comparing the epochs shows where the two logs diverge. The part of a stored state that is about records of this log.
+ * was written for, so comparing the epochs shows where the two logs diverge. The result ends there.
  */
 export function withinLog(snapshot: ShareSnapshot, log: LogShape): SharePartitionState {
   // Records of later epochs than the state's are new to it. This also covers a state without a list of epochs, as after a reset, and a log
