@@ -3,7 +3,7 @@
 // batch for each partition of a target.
 //
 // A schedule is a timer that repeats. The same transaction writes its successor, the timer of its next run. Only timers that become jobs
-// with an id are published without a transaction (`publishesJob`).
+// with an id are published without a transaction (`publishesJob`). The rules for replacing and cancelling those are here too.
 import { equalBytes } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { BatchBuilder, type RecordInput, recordSizeBytes } from '../../formats/record/batch-builder.ts'

@@ -212,7 +212,7 @@ class RecordConverter {
   #takeId(target: Target, id: Uint8Array, storedKey: Uint8Array, kind: TimerKind): Refusal | null {
     const key = toByteString(storedKey)
     const kinds = this.#kinds.has(key) ? [this.#kinds.get(key)] : this.#context.kindsOf(target.topicId, id)
-    if (kinds.every((other) => (other ?? kind) === kind)) {
+    if (kinds.every((other) => other === null || other === kind)) {
       this.#kinds.set(key, kind)
       return null
     }

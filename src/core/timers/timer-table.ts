@@ -37,8 +37,9 @@ export const BLOCKED = 2
 export const CANCELLED = 4
 const NOT_READY = HELD | BLOCKED
 
-// An entry is six words. The fifth has the flags (bits 0-2), the hash's byte (3-10), and the high bits of the offset (11-20) and
-// of the due time (21-31). That is enough for 2^42 records, and until the year 2248.
+// An entry is six words: the `high` and `middle` of the id's hash, the low 32 bits of the offset and of the due time, a packed word, and
+// the key's hash. The packed word has the flags (bits 0-2), the hash's `low` byte (3-10), and the high bits of the offset (11-20) and of
+// the due time (21-31). That is enough for 2^42 records, and until the year 2248.
 const WORDS = 6
 const MIDDLE = 1
 const OFFSET = 2
@@ -91,7 +92,7 @@ export class TimerTable {
 
   get(id: IdHash): IndexedTimer | null {
     const leaf = this.#leaves[this.#leafIndexOf(id)]
-    const at = leaf === undefined ? -1 : search(leaf, id)
+    const at = leaf === undefined ? -1 : positionOf(leaf, id)
     return at < 0 ? null : entryAt(this.#topicId, leaf!.words, at)
   }
 
@@ -100,7 +101,7 @@ export class TimerTable {
     if (this.#leaves.length === 0) this.#addLeaf(0, -(2 ** 31), new Int32Array(0))
     const index = this.#leafIndexOf(id)
     const leaf = this.#leaves[index]!
-    let at = search(leaf, id)
+    let at = positionOf(leaf, id)
     if (at >= 0) this.#forget(leaf, at)
     else {
       at = ~at
@@ -131,7 +132,7 @@ export class TimerTable {
   delete(id: IdHash): void {
     const index = this.#leafIndexOf(id)
     const leaf = this.#leaves[index]
-    const at = leaf === undefined ? -1 : search(leaf, id)
+    const at = leaf === undefined ? -1 : positionOf(leaf, id)
     if (leaf === undefined || at < 0) return
     this.#forget(leaf, at)
     leaf.words.copyWithin(at, at + WORDS, leaf.count-- * WORDS)
@@ -232,6 +233,7 @@ export class TimerTable {
     const leaf = this.#leaves[index]!
     const { words } = leaf
     let at = (leaf.count >> 1) * WORDS
+    // Entries with the same `high` must stay in one leaf.
     while (at > 0 && words[at - WORDS] === words[at]) at -= WORDS
     if (at === 0) return
     this.#addLeaf(index + 1, words[at]!, words.slice(at, leaf.count * WORDS))
@@ -334,7 +336,7 @@ export class TimerSelection {
 }
 
 /** The position of the id's entry; without one, the complement of the position at which it belongs. */
-function search({ words, count }: Leaf, { high, middle, low }: IdHash): number {
+function positionOf({ words, count }: Leaf, { high, middle, low }: IdHash): number {
   let first = 0
   let end = count
   while (first < end) {
