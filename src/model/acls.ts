@@ -6,7 +6,6 @@ import { IP_ADDRESS_MAX_CHARACTERS, PRINCIPAL_MAX_CHARACTERS, TOPIC_NAME_MAX_CHA
 import { nameValidationError } from './login.ts'
 import { type PrincipalIndex, principalMatcher } from './principal-matching.ts'
 
-// The ACL enums are in Kafka's order. The metadata log stores their indexes, so only append to them.
 export const ACL_RESOURCES = ['topic', 'group', 'cluster', 'transactional-id'] as const
 export const ACL_PATTERNS = ['literal', 'prefixed'] as const
 export const ACL_PERMISSIONS = ['deny', 'allow'] as const

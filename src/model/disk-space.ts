@@ -1,4 +1,5 @@
-// Where replicas fit on the disks of the brokers. The controller and the planners of the admin client share these rules (ADR 114).
+// Where replicas fit on the disks of the brokers. The controller and the planners of the admin client share these rules (ADR 114). A
+// disk's *room* is the free space that new replicas may take.
 import { formatByteSize } from '../base/display.ts'
 import { boolean, integer, struct } from '../base/schema.ts'
 import type { NodeId } from './ids.ts'
@@ -12,7 +13,7 @@ export interface DiskReport {
   readonly roomBytes: number
   readonly isLow: boolean
   readonly isFull: boolean
-  /** Whether the broker is sidelined. Its vitals say so, not the report on the wire. */
+  /** Whether the broker leaves its work to others, because its disk is much worse than theirs. It is not in the report on the wire. */
   readonly isSidelined?: boolean
 }
 

@@ -55,7 +55,11 @@ export function choose(tally: Tally, topic: string, candidates: readonly NodeId[
 }
 
 /**
- * Changes the choices until the shares are as even as their candidates allow. It changes nothing if they are already.
+ * Changes the choices until the shares are as even as their candidates allow. It changes nothing if they are already. The steps are:
+ * 1. Single changes, each to the candidate that has the least.
+ * 2. Chains within a topic, from a broker to one with at least two fewer of that topic. If no choice of broker A can go to C, A passes one
+ *    to B, and B passes one to C.
+ * 3. Chains through several topics, from a broker to one with at least two fewer in total.
  * @param tally counts the choices, and whatever else the brokers have
  */
 export function evenOut(tally: Tally, choices: readonly Choice[]): void {

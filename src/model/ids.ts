@@ -1,3 +1,4 @@
+// The types of ids, offsets and epochs, and the ways to name a partition in a map or a message.
 // A flavoured (weakly branded) type accepts a plain number or string but no other flavour: an offset is not an epoch.
 
 declare const flavour: unique symbol

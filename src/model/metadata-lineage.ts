@@ -44,7 +44,10 @@ export type LogSummary = Infer<typeof logSummarySchema>
 
 export const EMPTY_LINEAGE: Lineage = { base: { index: 0, term: 0 }, termEnds: [] }
 
-/** The remedy for a node that has metadata which the cluster lacks. A standby never leads, so its metadata was once the cluster's own. */
+/**
+ * The remedy for a node that has metadata which the cluster lacks. A standby, a node that only copies the cluster, never leads, so its
+ * metadata was once the cluster's own.
+ */
 export function metadataConflictAdvice(isStandby: boolean): string {
   return isStandby ? STANDBY_CONFLICT_ADVICE : METADATA_CONFLICT_ADVICE
 }
@@ -59,6 +62,7 @@ const METADATA_CONFLICT_ADVICE =
   "empty data directory, and keep the old one. To keep that node's history or its logs, stop the nodes and run " +
   '`vltava cluster recover --data-dir DIR` on a controller with the wanted history; it lists the losses first.'
 
+/** Adds entries at the end. The first entry with records sets the checksum of its term. Terms beyond the limit move into `base`. */
 export function extendLineage(
   lineage: Lineage,
   entries: readonly { readonly index: number; readonly term: number; readonly data: Uint8Array | null }[],
@@ -102,7 +106,7 @@ export function findConflictWithLeader(own: LogSummary, leader: LogSummary): Met
   const hadOtherLeader = (end: MetadataPosition): boolean =>
     end.term === leader.term
       ? lacksPosition(leader.lineage, end)
-      : (checksums.get(end.term) ?? end.checksum) !== end.checksum
+      : checksums.has(end.term) && checksums.get(end.term) !== end.checksum
   return own.lineage.termEnds.findLast(hadOtherLeader) ?? null
 }
 

@@ -102,6 +102,7 @@ export function quotaChangeValidationError({ entity, values, removed }: QuotaCha
   const named = [...values.map(({ name }) => name), ...removed]
   if (new Set(named).size < named.length) return 'The change names a quota twice; name it once.'
   for (const { name, value } of values) {
+    // Addresses have only this quota, and no other entity has it.
     if ((name === 'connection_creation_rate') !== (entity.ip !== null)) {
       return `${name} is a quota of ${entity.ip === null ? 'addresses' : 'users and client ids'} only.`
     }
@@ -114,6 +115,7 @@ export function quotaChangeValidationError({ entity, values, removed }: QuotaCha
 }
 
 function entityValidationError({ user, clientId, ip }: QuotaEntity): string | null {
+  // The entity needs either an address, or a user or client id, but not both kinds.
   if ((ip === null) === (user === null && clientId === null))
     return 'A quota is for a user, a client id, both, or an address alone.'
   if (ip !== null && ip !== QUOTA_DEFAULT && canonicalIp(ip) === null) {

@@ -2,6 +2,9 @@
 // cluster id, but starts a new history, which a recovery id names. Nodes of two histories must never exchange a message
 // (docs/adr/0068-a-recovery-starts-a-new-history.md). This file has the recovery as the metadata stores it, the comparison of histories,
 // the copies among which an operator chooses, and how members of groups notice a recovery.
+//
+// The survivor may be a *standby*: a node, usually in another region, that copies every partition and the metadata. Its *point* is the
+// latest consistent set of end offsets, one for each partition, up to which it has all records on its disk.
 import { boolean, type Infer, integer, list, nullable, optional, struct } from '../base/schema.ts'
 import {
   INT32_MAX,

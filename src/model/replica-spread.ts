@@ -3,7 +3,9 @@
 // the others.
 //
 // The controller's placement, the draining of a broker, the balancer and the health check all use this one rule. So none of them undoes a
-// choice of another, or reports it as a problem.
+// choice of another, or reports it as a problem. Standbys, which copy every partition without being in its replica list, are left out.
+//
+// For placement, `buildRing` orders the brokers to alternate between racks or hosts, and `lanesOf` cuts that ring into small groups.
 
 import { groupBy } from '../base/collections.ts'
 import type { NodeId } from './ids.ts'
@@ -30,7 +32,7 @@ export type Topology = ReadonlyMap<NodeId, FailureDomains>
 /** Sharing a rack with one more replica outweighs sharing a host with all of them. */
 const RACK_WEIGHT = 2 * REPLICAS_MAX
 
-/** Topics with fewer replicas use lanes of this size too, so that they need no further connections. */
+/** Topics with fewer replicas use lanes (`lanesOf`) of this size too, so that they need no further connections. */
 const LANE_SIZE_MIN = 3
 
 /**

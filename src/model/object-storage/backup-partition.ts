@@ -1,7 +1,8 @@
 // The state of one partition while it is being backed up (docs/adr/0063-a-backup-is-one-cut.md). Its leader first notes where the log ends
 // at the backup's cut, and then uploads the log up to there. The objects below the last stable offset form the stable prefix: the outcome
 // of all their transactions is known, so a later backup can reuse them instead of uploading the records again.
-// A plain "marker" is the control batch that commits or aborts a transaction.
+// A *cut* is one end offset for each partition, chosen so that no transaction is split. A *marker* is the control batch that commits or
+// aborts a transaction.
 
 import { type Infer, nullable, optional, struct, text } from '../../base/schema.ts'
 import { leaderEpochOrNoneSchema, offsetSchema, partitionIndexSchema, topicIdSchema } from '../id-schemas.ts'

@@ -1,6 +1,7 @@
 // What the cluster metadata holds about one backup, and the changes to it that brokers send to the controller. The backup's topics and
 // their objects are listed in the object store, not here. Its manifest is a summary, and the last object that is written for it. The
-// collector, which deletes unused objects from the store, spares those of every backup in the metadata.
+// collector, which deletes unused objects from the store, spares those of every backup in the metadata. A backup ends at its *cut*: one end
+// offset for each partition, chosen so that no transaction is split.
 //
 // A backup can lack records. *Omissions* could not be read when it was made, which makes it a partial backup. *Damage* is objects of the
 // backup that went missing or corrupt later. Both are lists of affected partitions with a range of offsets.

@@ -1,6 +1,6 @@
 // What the cluster metadata holds about one restore, so that any broker can resume it. A restore first creates the backup's metadata in
 // steps, and then copies or downloads the history, which is the records from the backup. Records that stay in the object store, and are
-// read from there, are in place.
+// read from there, are in place. The backup's *cut* is the consistent set of end offsets at which it was taken.
 //
 // Brokers carry out a restore by sending changes to the controller. `begin` adds the restore to the metadata. Each `step` then creates a
 // part of the backup's metadata, such as topics or ACLs, because all of it can exceed one metadata batch. A restored partition first reads

@@ -1,4 +1,5 @@
-// Links a stored result or progress record to its job, so that erasing the job's key erases the record too (ADR 117).
+// Links a stored result or progress record to its job, so that erasing the job's key erases the record too (ADR 117). A queue's worker
+// appends such records for a job. Their *result key* names the queue and the job's record.
 import { fromByteString, toByteString } from '../../base/bytes.ts'
 import { ID_HEADER, JOB_HEADER, JOB_ID_HEADER, LOOKUP_KEY_MAX_BYTES } from '../keys.ts'
 import { type CopySource, parseCopySources } from './dead-letter-format.ts'
@@ -37,6 +38,7 @@ export function parseResultSource({ key, headers }: StoredRecord): ResultSource 
     bytes ? new TextDecoder().decode(bytes) : null
   const header = (name: string): string | null => decode(headers.findLast((one) => one.key === name)?.value)
   if (header(JOB_HEADER) === null) return null
+  // With the worker option `resultsByKey`, which sets JOB_ID_HEADER, the record's key may be the job's own, so a header has the result key.
   const resultKey =
     header(JOB_ID_HEADER) === null ? decode(key) : (header(RESULT_KEY_HEADER) ?? header(ID_HEADER))
   const match = RESULT_KEY_END.exec(resultKey ?? '')

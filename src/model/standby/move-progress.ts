@@ -1,5 +1,5 @@
 // The progress of a move (ADR 116), which transfers all replicas, leaders and controller votes of a running cluster to other nodes, the
-// targets. The former nodes end up as standbys.
+// targets. The former nodes end up as standbys, which copy every partition and the metadata, but hold no replica and have no vote.
 import { integer, list, nullable, oneOf, struct, text } from '../../base/schema.ts'
 import { nodeIdSchema } from '../id-schemas.ts'
 import type { NodeId } from '../ids.ts'

@@ -1,6 +1,7 @@
-// A standby lags by a different amount in each partition, so its logs as they are may hold half of a transaction. It therefore keeps a
-// point: a consistent cut through all partitions, up to which it has every log on its disk. A recovery takes its logs back to that point
-// (ADR 111). This file has the types of the cut, as a broker sends it, and of the point, as the standby keeps it.
+// A *standby* is a node, usually in another region, that copies every partition. It lags by a different amount in each, so its logs as they
+// are may hold half of a transaction. A *cut* is one end offset for each partition, chosen so that no transaction is split. The standby's
+// *point* is the latest cut up to which it has every log on its disk, and a recovery takes its logs back to that point (ADR 111). This file
+// has the types of the cut, as a broker sends it, and of the point, as the standby keeps it.
 
 import { type Infer, list, optional, struct } from '../../base/schema.ts'
 import {

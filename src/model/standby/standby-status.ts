@@ -1,6 +1,9 @@
 // What a standby reports about its consistent point in its heartbeats, and the status that the active controller derives from the last
 // report (ADR 111). The age of the point bounds what a recovery on that standby would lose. The CLI and the console explain a status in the
 // same words, which are here too.
+//
+// A *standby* is a node that copies every partition, so that the cluster can be recovered from it. Its *point* is the latest set of end
+// offsets that splits no transaction, and up to which it has every log on its disk.
 
 import { duration } from '../../base/display.ts'
 import { type Infer, integer, nullable, oneOf, struct, text } from '../../base/schema.ts'
