@@ -22,6 +22,7 @@ export function isTrustedLetter(authorizer: Authorizer, letter: RequestOf<typeof
   )
     return true
   const destination = toSource || group === null ? topic : retryTopicName(topic, group)
+  // The test is true for a principal who would gain access by forging the letter.
   return !authorizer.somePrincipal((may) => {
     if (!may('write', 'topic', deadLetterTopic)) return false
     const mayRead = may('read', 'topic', topic)

@@ -70,6 +70,10 @@ export class Permissions {
     this.#request = request
   }
 
+  /**
+   * The rules for timers come first. Then the token's scopes must allow the operation, and then the ACLs. An ACL that allows `create` on
+   * the cluster also allows creating a topic.
+   */
   may(operation: Operation, resource: AclResource, name: string = CLUSTER_RESOURCE_NAME): boolean {
     if (resource === 'topic' && name === TIMERS_TOPIC) {
       // The timer topic has the timers of all topics, so no ACL allows reading it. Its leader checks `write` on each new timer's target.
@@ -282,6 +286,7 @@ export class Permissions {
     )
   }
 
+  /** Audits a denial and returns its error. `isInScope` says that the token covers the operation, so that the remedy is an ACL. */
   #deny(
     operation: Operation,
     resource: AclResource,

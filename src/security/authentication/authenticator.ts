@@ -104,6 +104,7 @@ export class Authenticator {
     const { mechanism } = attempt
     const bearer = mechanism === 'OAUTHBEARER' ? readOAuthBearerMessage(message) : null
     const problem = this.mechanismRejectionReason(mechanism, attempt)
+    // An operator token, which a holder of the cluster secret signs, is accepted even where OAUTHBEARER is not offered.
     if (problem !== null && !(bearer !== null && this.tokens.isOperatorToken(bearer.token)))
       throw authenticationFailed(problem)
     if (bearer !== null) {

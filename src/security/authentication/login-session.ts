@@ -123,6 +123,7 @@ export class LoginSession {
 
   #revoke(grant: LoginGrant, reason: string): void {
     const { connection, closeConnection } = this.#options
+    // An empty list of scopes allows nothing, whereas null would mean no restriction.
     connection.login = { principal: grant.login.principal, scopes: [] }
     this.#grant = { ...grant, login: connection.login }
     this.#revocationReason = reason

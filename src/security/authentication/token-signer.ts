@@ -1,5 +1,7 @@
 // Tokens signed by the cluster are JWTs, so that tools can read `sub` and `exp`. The header is a fixed string, so a token cannot
 // choose its algorithm or key (SEC-27). jose is not used: it needs threads, which simulations lack.
+//
+// All tokens are signed with one key, which is derived from the cluster secret.
 import { fromBase64Url, toBase64Url } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs, Mac } from '../../base/cpu.ts'
 import type { ClusterId } from '../../model/ids.ts'
@@ -12,7 +14,7 @@ interface Claims {
   readonly sub: string
   /** Expiry as Unix time in seconds. */
   readonly exp: number
-  /** The cluster that the token is for. Only operator tokens, signed with the cluster secret, lack `aud` and `scopes`. */
+  /** The cluster that the token is for. Only operator tokens, which are made without asking the cluster, lack `aud` and `scopes`. */
   readonly aud?: ClusterId
   readonly scopes?: readonly Scope[]
   /** An HMAC of the token creator's credential, if they logged in with a password. */
@@ -49,7 +51,7 @@ export class TokenSigner {
     return this.#withSignature(toBase64Url(this.#cpu.encodeUtf8(JSON.stringify(claims))))
   }
 
-  /** Returns null unless the token was signed with the cluster secret. */
+  /** Returns null unless the signature is right. It checks nothing else: the caller must check `exp`, `aud` and `stamp`. */
   verify(token: string): Claims | null {
     const cpu = this.#cpu
     const [, body = ''] = token.split('.', 2)

@@ -61,9 +61,7 @@ export class Tokens {
     )
   }
 
-  /**
-   * Whether this is an operator token. Such tokens are signed directly with the cluster secret, and work even if OAUTHBEARER is disabled.
-   */
+  /** Whether this is an operator token, which works even if OAUTHBEARER is disabled. It may have expired; only `check` tests that. */
   isOperatorToken(token: string): boolean {
     const claims = this.#signer.verify(token)
     return claims?.sub === OPERATOR_PRINCIPAL && claims.scopes === undefined

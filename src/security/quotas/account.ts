@@ -128,18 +128,17 @@ export class QuotaAccount {
   }
 
   get #currentQuotas(): ResolvedQuotas {
-    const quotaConfigsOfCache = this.#context.metadata.image?.quotas ?? null
-    if (quotaConfigsOfCache === null || quotaConfigsOfCache === this.#quotaConfigsOfCache)
-      return this.#cachedQuotas
+    const configs = this.#context.metadata.image?.quotas ?? null
+    if (configs === null || configs === this.#quotaConfigsOfCache) return this.#cachedQuotas
     // Kafka allows 32 KiB client ids. Truncate to one character over the longest quota name, so that it cannot match by accident.
     const clientId = this.clientId.slice(0, PRINCIPAL_MAX_CHARACTERS + 1)
     const client = { user: userNameOf(this.principal), clientId, ip: null }
-    const names = this.#context.users.userNameSpellings(client.user, quotaConfigsOfCache)
-    const time = resolveQuota(quotaConfigsOfCache, 'request_percentage', client, names)
-    this.#quotaConfigsOfCache = quotaConfigsOfCache
+    const names = this.#context.users.userNameSpellings(client.user, configs)
+    const time = resolveQuota(configs, 'request_percentage', client, names)
+    this.#quotaConfigsOfCache = configs
     this.#cachedQuotas = {
-      produce: resolveQuota(quotaConfigsOfCache, 'producer_byte_rate', client, names),
-      fetch: resolveQuota(quotaConfigsOfCache, 'consumer_byte_rate', client, names),
+      produce: resolveQuota(configs, 'producer_byte_rate', client, names),
+      fetch: resolveQuota(configs, 'consumer_byte_rate', client, names),
       request: time === null ? null : { ...time, value: time.value * MICROSECONDS_PER_PERCENT },
     }
     return this.#cachedQuotas

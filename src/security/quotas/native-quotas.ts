@@ -222,6 +222,7 @@ class NativeThrottler {
   }
 }
 
+/** A read that asks for no records is an ordinary request, so the byte rate does not delay it. */
 function quotaClassOfCall({ quota, body }: MeteredCall): QuotaClass {
   return quota === 'read' && (body as RequestOf<typeof read>).limit <= 0 ? 'request' : quota
 }

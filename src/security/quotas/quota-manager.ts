@@ -140,7 +140,7 @@ class DelayedRequests {
     this.#schedulePoll()
   }
 
-  /** Releases the head of the queue regardless of its quota. */
+  /** Releases the head of the queue regardless of its quota. If `expired` is false, the request is to be served. */
   release(queue: DelayQueue, expired: boolean): void {
     const { request, sinceMs } = queue.requests.shift()!
     queue.bytes -= request.bytes
