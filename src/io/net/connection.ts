@@ -1,5 +1,7 @@
 // One connection of the native protocol, between a client and a node or between two nodes. It encodes requests, matches responses to them
-// (request-table.ts), and passes incoming requests to the router (router.ts). The `Channel` below it only carries whole messages.
+// (request-table.ts), and passes incoming requests to the router (router.ts). Every message, in either direction, goes through a
+// `MessagePipe`, which counts its bytes and handles pings. The `Channel` below that only carries whole messages.
+//
 // A connection begins with a handshake (handshake.ts), which admits the remote end as a client or as a peer. A peer is another node that
 // has proved the cluster secret. A notification is a request without a response. A push is a further response to a request that has already
 // had its first one.
@@ -44,7 +46,7 @@ import { CLOSE_CODES, type CloseCodeName, describeClose, type SentCloseCodeName 
 import type { ResponseOutput, SendQueue } from './pending-response.ts'
 import { RequestTable } from './request-table.ts'
 import type { TlsInfo } from './tls.ts'
-import { ControlMessageHandler, type TransferMonitor } from './transfer-monitor.ts'
+import { MessagePipe, type TransferMonitor } from './transfer-monitor.ts'
 import type { Channel, CloseReason, LivenessSignals } from './transport.ts'
 
 /** Identifies a node's process. A connection gets one, for life, once the remote node has proved the cluster secret. */
@@ -140,7 +142,7 @@ export class Connection {
   readonly #router: Dispatcher
   readonly #log: Log
   readonly #requests: RequestTable
-  readonly #controlMessages: ControlMessageHandler
+  readonly #messagePipe: MessagePipe
   readonly #closed: Deferred<CloseReason> = deferred()
   readonly #closeCallbacks = new Set<(reason: CloseReason) => void>()
   readonly #drainCallbacks = new Set<() => void>()
@@ -162,15 +164,16 @@ export class Connection {
     this.#channel = channel
     this.#router = router
     this.#log = log
-    this.#controlMessages = new ControlMessageHandler({
+    this.#messagePipe = new MessagePipe({
       channel,
       clock,
       sendMessage: (parts) => this.#send(parts),
       nextCorrelationId: () => this.#requests.nextId(),
       onUploadProgress: () => this.#requests.uploadProgressed(),
     })
-    this.liveness = channel.liveness ?? (channel.hidesPartialMessages === true ? this.#controlMessages : null)
-    this.transferMonitor = this.liveness === null ? null : this.#controlMessages.monitor
+    // A browser's channel has no pings of its own, so those of the pipe stand in.
+    this.liveness = channel.liveness ?? (channel.hidesPartialMessages === true ? this.#messagePipe : null)
+    this.transferMonitor = this.liveness === null ? null : this.#messagePipe.monitor
     this.#requests = new RequestTable(clock, this.transferMonitor)
     this.remoteAddress = channel.remoteAddress
     this.dialedUrl = channel.dialedUrl ?? null
@@ -189,9 +192,9 @@ export class Connection {
         for (const callback of this.#drainCallbacks) callback()
       },
       onRead: (partialBytes) => {
-        if (this.isAdmitted) this.#controlMessages.onSocketRead(partialBytes)
+        if (this.isAdmitted) this.#messagePipe.onSocketRead(partialBytes)
       },
-      onStillPaused: () => this.#controlMessages.keepAliveWhilePaused(),
+      onStillPaused: () => this.#messagePipe.keepAliveWhilePaused(),
     })
   }
 
@@ -227,11 +230,11 @@ export class Connection {
   }
 
   get mayCarryLargeMessage(): boolean {
-    return this.#controlMessages.monitor.hasLargeUploadInFlight || this.#requests.awaitsResponsePayload
+    return this.#messagePipe.monitor.hasLargeUploadInFlight || this.#requests.awaitsResponsePayload
   }
 
   get progressReportCount(): number {
-    return this.#controlMessages.progressReportCount
+    return this.#messagePipe.progressReportCount
   }
 
   /** The number of responses received, including those that arrived after their request had failed. */
@@ -362,7 +365,7 @@ export class Connection {
 
   handshakeCompleted(): void {
     // In a browser, this ping asks the broker to send large messages in chunks.
-    if (this.#channel.hidesPartialMessages === true) this.#controlMessages.ping()
+    if (this.#channel.hidesPartialMessages === true) this.#messagePipe.ping()
   }
 
   /** Sends the response to a request. Does nothing on a closed connection. May throw MESSAGE_TOO_LARGE. */
@@ -449,7 +452,7 @@ export class Connection {
       this.abort('OUTPUT_OVERFLOW', detail)
       return false
     }
-    this.#controlMessages.send(parts)
+    this.#messagePipe.send(parts)
     return true
   }
 
@@ -469,13 +472,13 @@ export class Connection {
 
   /** Returns null for a chunk of an incomplete message, and for control messages such as pings. */
   #decode(bytes: Uint8Array): Frame | null {
-    const message = this.#controlMessages.reassembleChunks(bytes)
+    const message = this.#messagePipe.reassembleChunks(bytes)
     if (message === null) return null
     const frame = decodeFrame(message, this.#headerMaxBytes)
     const isControl = frame.apiKey === CONTROL_MESSAGE_API_KEY && this.isAdmitted
     this.transferMonitor?.recordReceived(message.length, isResponseKind(frame.kind) && !isControl)
     if (!isControl) return frame
-    this.#controlMessages.handle(frame)
+    this.#messagePipe.handle(frame)
     this.#requests.failOverdueRequests()
     return null
   }

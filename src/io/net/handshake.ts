@@ -5,7 +5,8 @@
 // 2. The acceptor responds with its own nonce and proof, which is a MAC over both identities and nonces (peer-proof.ts).
 // 3. The dialer verifies that proof and sends its own in `authenticate`. Both ends are then authenticated.
 //
-// A peer's *history* names the last forced recovery that it took part in. A peer from the other side of a recovery is refused.
+// A peer's *history* names the last forced recovery (`vltava cluster recover`) that it took part in. A peer from the other side of a
+// recovery is refused (history-gate.ts).
 
 import { setTimerAfterIo } from '../../base/async/deadlines.ts'
 import type { Clock } from '../../base/clock.ts'

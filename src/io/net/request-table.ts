@@ -161,6 +161,10 @@ export class RequestTable {
     this.#timerDueMs = Number.POSITIVE_INFINITY
   }
 
+  /**
+   * Fails the requests whose time is up, and sets the timer for the next check. A request past its deadline that may still get its response
+   * becomes *overdue*, and causes the ping of step 2. `isDelayed` marks one that has reached only its hard timeout.
+   */
   #failTimedOutRequests(): void {
     const nowMs = this.#clock.monotonicMs()
     const lateMs = nowMs - this.#timerDueMs
@@ -176,9 +180,9 @@ export class RequestTable {
       // when, so the timeout starts again.
       if (lateMs >= FREEZE_THRESHOLD_MS)
         extendDeadlineForProcessPause(entry, this.#transferMonitor === null ? Infinity : lateMs, nowMs)
-      const endMs = this.#timeoutAtMs(entry, nowMs, downloadedAtMs)
-      if (Math.min(endMs, entry.hardDeadlineMs) <= nowMs) {
-        expired.push({ request: this.#remove(id, entry), isDelayed: endMs > nowMs })
+      const timeoutAtMs = this.#timeoutAtMs(entry, nowMs, downloadedAtMs)
+      if (Math.min(timeoutAtMs, entry.hardDeadlineMs) <= nowMs) {
+        expired.push({ request: this.#remove(id, entry), isDelayed: timeoutAtMs > nowMs })
         continue
       }
       if (entry.deadlineMs <= nowMs && entry.sentBytesWhenOverdue === null) {
@@ -191,7 +195,7 @@ export class RequestTable {
       )
       earliestMs = Math.min(
         earliestMs,
-        endMs,
+        timeoutAtMs,
         entry.hardDeadlineMs,
         this.#nextProgressPollAtMs(nowMs, timeoutMs),
       )

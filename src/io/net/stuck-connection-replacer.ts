@@ -163,9 +163,10 @@ class ConnectionLivenessChecker {
     const nowMs = clock.monotonicMs()
     const lateMs = nowMs - this.#checkDueMs
     this.#checkTimer = this.#scheduleCheck()
-    const { sentBytes: sentBytesWhenLastActive, pongs } = liveness
+    const { sentBytes, pongs } = liveness
     const activityCount = this.#activityCount
     if (lateMs >= PROCESS_PAUSE_THRESHOLD_MS) this.#excludeProcessPause(lateMs)
+    // Adapt the ping timeout to a new pong, or else to activity without a response, which is the progress of a large message.
     if (pongs !== this.#pongCountAtLastCheck) this.#onPong(nowMs)
     else if (
       activityCount !== this.#lastActivityCount &&
@@ -177,12 +178,11 @@ class ConnectionLivenessChecker {
     const hasCaughtUp =
       connection.requestsInFlight === 0 && connection.responseCount > this.#responseCountAtHandshake
     if (hasCaughtUp && !connection.mayCarryLargeMessage) this.#inheritedPingTimeoutMs = 0
-    const expectsResponse =
-      sentBytesWhenLastActive > this.#sentBytesWhenLastActive || connection.requestsInFlight > 0
+    const expectsResponse = sentBytes > this.#sentBytesWhenLastActive || connection.requestsInFlight > 0
     const isActive = activityCount !== this.#lastActivityCount || !expectsResponse
     if (isActive) {
       this.#lastActivityCount = activityCount
-      this.#sentBytesWhenLastActive = sentBytesWhenLastActive
+      this.#sentBytesWhenLastActive = sentBytes
       this.#lastActiveAtMs = nowMs
     }
     if (this.#pingedAtMs === null) {

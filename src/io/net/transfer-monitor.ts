@@ -1,7 +1,7 @@
 // Distinguishes a slow connection from a dead one. Kernels and proxies buffer megabytes, so only the receiver knows a transfer's progress.
 // A connection's `TransferMonitor` observes downloads directly, and uploads through responses, pongs and the receiver's count of received
 // bytes. Sent bytes are confirmed once the remote end is known to have received them. The monitor also keeps a `TransferWindow` for each
-// direction, and the `ControlMessageHandler` exchanges the pings and reports that it needs.
+// direction. All messages of the connection pass through its `MessagePipe`, which adds the pings and reports that the monitor needs.
 import type { Clock } from '../../base/clock.ts'
 import type { Wire } from '../../base/schema.ts'
 import { decodeWire } from '../../formats/protocol/wire/codec.ts'
@@ -266,7 +266,7 @@ function windowBytesAtRate(bytes: number, elapsedMs: number): number {
 /** This interval must stay well below the 500 ms after which the sender of a slow message suspects a stuck connection. */
 const PROGRESS_REPORT_INTERVAL_MS = 200
 
-interface ControlMessageHandlerOptions {
+interface MessagePipeOptions {
   readonly channel: Channel
   readonly clock: Clock
   /** Returns false if the connection is closed. */
@@ -276,18 +276,19 @@ interface ControlMessageHandlerOptions {
 }
 
 /**
- * Control messages let each end of a connection tell a slow network from a dead one. They are frames with a reserved API key, and never
- * reach the router:
+ * Every message between a connection and its channel passes through here: out through `send`, and in through `reassembleChunks`. The pipe
+ * counts their bytes, and adds control messages, which let each end tell a slow network from a dead one. Those are frames with a reserved
+ * API key, and never reach the router:
  * - A ping is answered by a pong, which confirms that everything before the ping has arrived.
  * - A progress report gives the number of bytes received so far, while a large message is still arriving.
  * - A chunk announcement says that the next message comes in several parts. A browser asks for chunks, because its WebSocket does not show
  *   a partly received message.
  *
- * Each connection has one handler. Its pings replace WebSocket pings where those are unavailable, as in browsers.
+ * The pipe's pings replace WebSocket pings where those are unavailable, as in browsers.
  */
-export class ControlMessageHandler implements LivenessSignals {
+export class MessagePipe implements LivenessSignals {
   readonly monitor: TransferMonitor
-  readonly #options: ControlMessageHandlerOptions
+  readonly #options: MessagePipeOptions
   #completedMessageBytes = 0
   #incomingChunks: ChunkedMessage | null = null
   #sendsChunks = false
@@ -300,7 +301,7 @@ export class ControlMessageHandler implements LivenessSignals {
   /** When the next progress report is due for a partly received message; null between messages. */
   #progressReportDueMs: number | null = null
 
-  constructor(options: ControlMessageHandlerOptions) {
+  constructor(options: MessagePipeOptions) {
     const { channel, clock } = options
     const { liveness } = channel
     this.#options = options
@@ -339,7 +340,7 @@ export class ControlMessageHandler implements LivenessSignals {
       this.send(controlFrame(FRAME_KIND.oneWay, 0, chunksFollowSchema.encode({ messageBytes })))
       for (const chunk of splitIntoChunks(parts, messageBytes)) channel.send(chunk)
     } else if (this.monitor.sentBytes > 0 || channel.subprotocol !== EARLY_HELLO_SUBPROTOCOL) {
-      // Skip the first message if it is a hello that went with the upgrade request. Both ends still count its bytes.
+      // The condition skips the first message if it is a hello that went with the upgrade request. Both ends still count its bytes.
       channel.send(parts)
     }
     this.monitor.recordSent(messageBytes)
@@ -353,6 +354,7 @@ export class ControlMessageHandler implements LivenessSignals {
     if (message === null) return null
     this.#incomingChunks = null
     this.#completedMessageBytes += message.length
+    // Each ping says whether this end wants chunks, so a change of that needs a new ping.
     if (this.#pongCount > 0 && this.#wantsChunks !== this.#hasRequestedChunks) this.ping()
     return message
   }

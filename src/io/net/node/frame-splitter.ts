@@ -35,7 +35,7 @@ export class FrameSplitter {
     this.#partialFrameBuffer = null
   }
 
-  /** Returns whether a frame ended in this read. */
+  /** Completes the frame of earlier reads, delivers the whole frames that follow, and keeps the rest. Returns whether a frame ended. */
   push(read: Buffer, receiver: Receiver): boolean {
     const bytes = this.#joinPartialFrame(read)
     let at = 0
@@ -67,6 +67,7 @@ export class FrameSplitter {
     return at > 0
   }
 
+  /** At a frame's second read, moves its first bytes into its own buffer, or before `read` if they lack part of the size prefix. */
   #joinPartialFrame(read: Buffer): Buffer {
     const partial = this.#partialFrameFirstChunk
     if (partial === null) return read

@@ -60,7 +60,7 @@ export class Keepalive {
     const { clock, bytesRead, bytesWritten, ping, onDead } = this.#options
     const nowMs = clock.monotonicMs()
     const bytes = bytesRead()
-    if (this.#isAlive(bytes - this.#bytesReadAtLastTick - this.#pingPongBytesSinceTick))
+    if (this.#recordProgress(bytes - this.#bytesReadAtLastTick - this.#pingPongBytesSinceTick))
       this.#lastSignOfLifeAtMs = nowMs
     const isQuiet = this.#messagesSinceTick === 0
     this.#bytesReadAtLastTick = bytes
@@ -83,8 +83,8 @@ export class Keepalive {
     this.#timer = this.#scheduleNextTick()
   }
 
-  /** `dataBytes` counts the bytes received since the last tick, without pings and pongs. */
-  #isAlive(dataBytes: number): boolean {
+  /** Returns whether there was a sign of life since the last tick. `dataBytes` counts the bytes received, without pings and pongs. */
+  #recordProgress(dataBytes: number): boolean {
     if (this.#messagesSinceTick > 0) {
       // A message has completed. Bytes of the next one in the same socket read (at most 64 KiB) go uncounted.
       this.#partialMessageBytes = 0

@@ -112,6 +112,7 @@ export class ConnectionMemoryAccount implements RequestMemoryTracker {
   readonly #pool: RequestMemoryPool
   #partialMessageBytes = 0
   #inProgressRequestBytes = 0
+  /** The size of the partly received message while the socket is paused for memory or a quota; otherwise null. */
   #bytesAwaitingMemory: number | null = null
   #isThrottled = false
 
@@ -142,6 +143,7 @@ export class ConnectionMemoryAccount implements RequestMemoryTracker {
     }
     if (hasMessageEnded) this.#setPartialMessageBytes(0)
     const needsMemory = unfinishedBytes + this.#inProgressRequestBytes > 0
+    // A message that has its memory already is received to its end, so the socket pauses only before the next one.
     if (this.#partialMessageBytes === 0 && needsMemory && (this.#pool.isFull || this.#isThrottled)) {
       this.#bytesAwaitingMemory = unfinishedBytes
       this.socket.pause()
@@ -156,6 +158,7 @@ export class ConnectionMemoryAccount implements RequestMemoryTracker {
     this.#isThrottled = isThrottled
     if (isThrottled) {
       this.#pool.cancelWait(this)
+      // Treat the partial message as a new one, so that it gives its memory back and waits.
       if (this.#partialMessageBytes > 0) this.read(this.#partialMessageBytes, true)
     } else if (this.#bytesAwaitingMemory !== null) {
       if (this.#pool.isFull) this.#pool.enqueueForMemory(this)

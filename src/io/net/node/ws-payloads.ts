@@ -164,6 +164,7 @@ class PayloadAssembler {
     if (payload !== null && this.#filledBytes > 0) this.#forward(payload.subarray(0, this.#filledBytes))
   }
 
+  /** Copies the start of the read into the payload that is being collected, if any. Returns the number of bytes copied. */
   #continuePayload(read: Buffer): number {
     const collected = this.#payload
     if (collected === null) return 0
@@ -180,6 +181,7 @@ class PayloadAssembler {
     return copiedBytes
   }
 
+  /** Forwards the read from `start` on. If it ends in a large, incomplete frame, the part after that frame's header is held back. */
   #forwardUntilLargePayload(read: Buffer, start: number): void {
     const bytes = read.subarray(start)
     const { payloadBytes, remainingPayloadBytes } = this.#headers
