@@ -3,8 +3,8 @@
 //     <cluster id>/backups/<backup id>/{manifest,contents-*,checkpoint-*,deleting}
 //     <cluster id>/pins/<backup id>/<restore id>
 //
-// A restore writes its pin and then looks for the deletion mark. A deletion writes the mark and then lists the pins. So at least
-// one of them sees the other, without conditional writes.
+// A restore writes its pin and then looks for the deletion mark, the file `deleting`. A deletion writes the mark and then lists the pins.
+// So at least one of them sees the other, without conditional writes.
 import { forEachConcurrently } from '../../../base/async/concurrency.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -57,10 +57,11 @@ export class BackupCatalog {
 
   /** The backups that have a manifest and are not being deleted. */
   async list(selector: BackupSelector = {}): Promise<BackupListing> {
+    const wantedId = selector.backupId ?? null
     const refs: BackupRef[] = []
     for (const clusterId of selector.clusterId ? [selector.clusterId] : await this.#clusterIds()) {
       for (const [backupId, names] of await this.files(clusterId))
-        if ((selector.backupId ?? backupId) === backupId && isPublished(names))
+        if ((wantedId === null || wantedId === backupId) && isPublished(names))
           refs.push({ clusterId, backupId })
     }
     const backups: BackupManifest[] = []

@@ -1,6 +1,6 @@
 // The files in a backup's directory: the *manifest* summarizes the backup, the *contents* have its metadata and each partition's objects,
 // and a *checkpoint* lets another broker resume its uploads. A partition's *prefix* is the uploaded start of its log, up to the last
-// stable offset at most. Further uploads can build on it.
+// stable offset at most. Further uploads can build on it. The files of erasure-journal.ts have the same format.
 //
 // Each file is a magic number, a format version, entries and a CRC-32C of all that. An entry is its length and one msgpack value, so the
 // size of a cluster is not bounded by the limits of a single value.
@@ -37,7 +37,7 @@ const MAGIC = 0x564c424b
 const FORMAT_VERSION = 1
 const HEADER_BYTES = 8
 
-/** An erasure, and where its marker is. */
+/** An erasure (the removal of all records of one key), and the offset of the marker that it has appended. */
 const erasureSchema = struct({
   topic: text(TOPIC_NAME_MAX_CHARACTERS),
   topicId: topicIdSchema,
@@ -75,7 +75,7 @@ const entrySchema = union({
 type Entry = Infer<typeof entrySchema>
 
 export interface BackupContents {
-  /** The metadata at the cut, without `__transaction_state`. Its `remoteLog`s are not part of the backup. */
+  /** The metadata at the cut, the end offsets of the backup, without `__transaction_state`. Its `remoteLog`s are not part of the backup. */
   readonly image: ClusterImage
   /** One for each partition of the image. */
   readonly partitions: readonly BackupPartition[]
@@ -128,7 +128,7 @@ export const ORIGIN_FILE: BackupFile<TopicOrigin> = {
   },
 }
 
-/** The ranges whose manifests and objects must stay while the backup does. */
+/** The ranges (parts of the log in the store) whose manifests and objects must stay while the backup does. */
 export function rangesOfBackupPartition({ range, prefix }: BackupPartition): RemoteRange[] {
   return prefix === null || prefix.range.manifest === range.manifest ? [range] : [range, prefix.range]
 }

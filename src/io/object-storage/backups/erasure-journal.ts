@@ -1,5 +1,5 @@
 // What a cluster stores beside its backups, so that a restore can repeat the erasures that came after its backup: a journal of the
-// erasures, and the origins of restored topics.
+// erasures, and the origins of restored topics. An *erasure* removes all records of one key, and appends a *marker* to the key's partition.
 import { forEachConcurrently } from '../../../base/async/concurrency.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
 import type { Random } from '../../../base/random.ts'

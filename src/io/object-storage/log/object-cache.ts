@@ -210,6 +210,7 @@ export class ObjectCache {
     }
   }
 
+  /** Takes the entry out of the order of eviction. Returns false if it was not in it, as during its load. */
   #unlink(entry: Entry): boolean {
     this.#olderManifests.delete(entry)
     return this.#wanted.delete(entry) || this.#consumed.delete(entry)
@@ -218,7 +219,9 @@ export class ObjectCache {
   #markUsed(entry: Entry): void {
     entry.usedAtMs = this.#clock.monotonicMs()
     this.#wanted.add(entry)
-    if (!entry.isOlderManifest || this.#olderManifests.add(entry).size <= REMOTE_OLDER_MANIFESTS_MAX) return
+    if (!entry.isOlderManifest) return
+    this.#olderManifests.add(entry)
+    if (this.#olderManifests.size <= REMOTE_OLDER_MANIFESTS_MAX) return
     const [leastRecent] = this.#olderManifests
     this.delete(leastRecent!.keys[0]!)
   }

@@ -272,6 +272,7 @@ export async function updateRange(
   const epochs = extendEpochs(old, append)
   const entries =
     startOffset > range.startOffset ? await trim(context, old.entries, startOffset) : [...old.entries]
+  // The start has moved within the first object, so the old root still serves.
   if (append.length === 0 && entries[0] === old.entries[0]) return { ...range, startOffset }
   for (const { entry } of append) {
     if (entry.endOffset > startOffset) entries.push(entry)
@@ -304,19 +305,23 @@ export async function replaceObjects(
   replacements: ReadonlyMap<string, readonly WrittenObject[]>,
 ): Promise<RemoteRange> {
   const source = { objects: context.objects, cpu: context.environment.cpu }
-  const offsets = [...replacements.values()].map((written) => written.at(-1)!.entry.endOffset - 1)
+  const damagedOffsets = [...replacements.values()].map((written) => written.at(-1)!.entry.endOffset - 1)
   const rebuild = async (entries: readonly ManifestEntry[]): Promise<ManifestEntry[]> => {
     const rebuilt: ManifestEntry[] = []
     for (const entry of entries.filter(({ endOffset }) => endOffset > range.startOffset)) {
       const written = replacements.get(entry.name)
       if (written !== undefined) rebuilt.push(await packObjects(context, written))
-      else if (entry.level > 0 && offsets.some((at) => entry.baseOffset <= at && at < entry.endOffset)) {
+      else if (
+        entry.level > 0 &&
+        damagedOffsets.some((at) => entry.baseOffset <= at && at < entry.endOffset)
+      ) {
         const children = await rebuild((await loadManifest(source, entry)).entries)
         rebuilt.push(await putManifest(context, { entries: children, epochs: [] }))
       } else rebuilt.push(entry)
     }
     return rebuilt
   }
+  // If the root itself is damaged, the new objects cover the whole range.
   const whole = replacements.get(range.manifest!)
   const old = whole === undefined ? await loadManifest(source, rootOf(range)!) : { entries: [], epochs: [] }
   const entries = whole === undefined ? await rebuild(old.entries) : [await packObjects(context, whole)]

@@ -74,6 +74,7 @@ export class RangeCheck {
       onUnchecked(error)
       return null
     })
+    // A result for `within` may cover only a part of a manifest, so it is not remembered. The limit keeps out only data objects.
     if (within === undefined && (reference.level !== 0 || this.#known.size < REMEMBERED_OBJECTS_MAX))
       this.#known.set(reference.name, damage)
     return damage

@@ -221,11 +221,13 @@ function collectBatches(
 ): RemoteRead {
   const { bytes } = chunk
   const first = cached.requireBlock(object, chunk, block)
+  // `start`, `end` and `verifiedEnd` are positions in the chunk. The copy ends within the blocks whose checksums have been verified.
   let start = first.byteOffset - bytes.byteOffset
   let verifiedEnd = start + first.length
   while (nextOffsetOf(bytes, start) <= offset) start += batchSizeOf(bytes, start)
   if (offset >= endOffset || (!atLeastOneBatch && batchSizeOf(bytes, start) > maxBytes))
     return { batches: [], nextOffset: offset, aborted: [] }
+  // An empty batch has no records to split, so one that crosses `endOffset` is shortened.
   if (isEmptyBatch(bytes, start) && nextOffsetOf(bytes, start) > endOffset) {
     const batch = bytes.subarray(start, start + batchSizeOf(bytes, start))
     return {
@@ -273,6 +275,7 @@ class RemoteReadAhead {
   start(range: RemoteRange, current: IndexedObject, offset: Offset): void {
     const objects = this.#objects
     const block = firstEndingAfter(current.index.blocks, offset)
+    // This is a position relative to the start of the object at hand. It is negative for an object beyond the window.
     let windowEnd = blockPosition(current.index, block) + this.#windowBytes
     this.#fetchBlocks(current, block, windowEnd)
     let { entry } = current

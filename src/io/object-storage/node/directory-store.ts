@@ -165,7 +165,7 @@ export class DirectoryStore implements ObjectStore {
     this.#calls.close()
   }
 
-  /** Yields keys in sorted order. With `shallow`, a directory that has any object stands for all of them. */
+  /** Yields the keys above `after`, in sorted order. With `shallow`, a directory that has any object stands for all of them. */
   async *#walk(io: Io, prefix: string, after: string, shallow: boolean): AsyncGenerator<string> {
     const found = await io(() =>
       retryWhileBusy(() => readdir(join(this.#root, prefix), { withFileTypes: true })).catch(nullIfMissing),
@@ -240,6 +240,7 @@ export class DirectoryStore implements ObjectStore {
     )
   }
 
+  /** Runs the operation once fewer than THREADS_MAX others run. One that ends passes its turn directly to the oldest waiter. */
   async #onThread<Value>(operation: () => Promise<Value>, signal?: AbortSignal): Promise<Value> {
     signal?.throwIfAborted()
     if (this.#busyThreads < THREADS_MAX) this.#busyThreads++
@@ -316,11 +317,8 @@ async function syncParents(io: Io, path: string, top: string): Promise<void> {
 }
 
 /**
- * systemd can give a service its own /tmp (`PrivateTmp`), which it erases whenever the service stops. An object store in such a directory
- * would lose its data, so the store refuses it.
- *
- * Whether the absolute path is in the `PrivateTmp` of Vltava's systemd unit. That of another service, such as a CI runner, does not count,
- * because tests may keep a store there.
+ * Whether the absolute path is in the `PrivateTmp` of Vltava's systemd unit, a /tmp that systemd erases whenever the service stops. That of
+ * another service, such as a CI runner, does not count, because tests may keep a store there.
  */
 export async function isInPrivateTmp(path: string, mountTable = '/proc/self/mountinfo'): Promise<boolean> {
   let innermost = { source: '', target: '' }

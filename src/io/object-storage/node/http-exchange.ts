@@ -141,7 +141,7 @@ interface PartialResponse {
   readonly body: Bytes
 }
 
-/** Chooses the buffer for each read of one connection. */
+/** Chooses the buffer for each read of one connection, for `RangeReads`. The *head* of a response is its status line and its headers. */
 export class RangeReadBuffers {
   readonly #scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
   #nextReadBuffer: Uint8Array = this.#scratch
@@ -212,12 +212,11 @@ function parseRangeHead(
  * more than the download. Here the socket reads the body of a large range (status 206) directly into its final buffer. Node then gets the
  * head (the status line and the headers) with a Content-Length of 0, so it still validates the head and manages the connection. Every other
  * response passes through unchanged.
- *
- * Makes the connections of an agent read through `RangeReadBuffers`.
  */
 export class RangeReads {
   readonly #buffersBySocket = new WeakMap<Duplex, RangeReadBuffers>()
 
+  /** Makes the agent's connections read through `RangeReadBuffers`. */
   constructor(agent: Agent) {
     const connect = agent.createConnection.bind(agent)
     agent.createConnection = (options) => {

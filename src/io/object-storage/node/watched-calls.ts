@@ -39,6 +39,7 @@ export class WatchedCalls {
     return new Promise((resolve, reject) => {
       const controller = new AbortController()
       const { signal } = controller
+      /** When the call last made progress; null while the timeout is paused. */
       let waitingSinceMs: number | null = clock.monotonicMs()
       const finish = (result: CallResult<Value> | null): void => {
         timer.cancel()
