@@ -31,7 +31,10 @@ export function addClusterHandlers(router: KafkaRouter): void {
   router.handle(describeQuorumApi, perRequest(ACTIONS.describeCluster), handleDescribeQuorum)
 }
 
-/** DescribeCluster needs no permission, since every client needs the broker list. */
+/**
+ * DescribeCluster needs no permission, since every client needs the broker list. If the request asks for the authorized operations, the
+ * handler reports all of them, and the policy puts the caller's own in their place.
+ */
 const describeClusterPolicy: Policy<typeof describeClusterApi> = policy(
   ACTIONS.anyone,
   async ({ permissions, serve }) => {
@@ -57,7 +60,8 @@ function handleDescribeCluster({
   }
   const all = kafkaBrokers(broker, connection, { withFenced: request.includeFencedBrokers })
   const controllerId = reportedControllerId(broker, all)
-  // Leave standbys out, because tools count the listed brokers, place replicas on them, and query their log directories.
+  // Leave out the standbys, which copy every partition without being replicas. Tools count the listed brokers, place replicas on them, and
+  // query their log directories.
   const brokers = all.filter(({ nodeId }) => nodeId === controllerId || !isStandbyNode(broker.image, nodeId))
   return {
     clusterId: broker.image.clusterId ?? '',

@@ -1,5 +1,6 @@
 // Translates configs between Vltava's own (native) form and that of Kafka's admin APIs: their sources, types, synonyms and "no limit"
 // values. The *synonyms* of a config are the values that are set for it under any name, in order of precedence.
+// A *topic default* is a broker setting that gives a topic config its default, as log.retention.ms does for retention.ms.
 import type { ConfigChange } from '../../core/metadata/decisions/decide-configs.ts'
 import {
   CONFIG_VALUE_MAX_CHARACTERS,
@@ -125,14 +126,15 @@ export function topicSynonyms(
   defaults: TopicDefaults,
 ): readonly Synonym[] {
   const own = source === 'topic' ? [{ name, value, source }] : []
-  // An indexed topic has some defaults of its own, and so has a topic with the old default retention.
   const inherited = source === 'topic' ? defaultValue : value
-  if (inherited !== (effectiveDefault(defaults, name)?.value ?? String(topicSettingOf(name)?.default)))
-    return [...own, { name, value: inherited, source: 'default' }]
+  const usualDefault = effectiveDefault(defaults, name)?.value ?? String(topicSettingOf(name)?.default)
+  // A topic with a key index, or with the old default retention of seven days, has defaults that come from no broker setting.
+  if (inherited !== usualDefault) return [...own, { name, value: inherited, source: 'default' }]
   const [brokerName] = defaultNamesOf(name)
-  const set = defaultValuesOf(defaults, name)
-  const hasValue = set.length > 0 || (brokerName !== undefined && TOPIC_DEFAULTS[brokerName].hasBuiltInValue)
-  return [...own, ...(hasValue ? [...set, builtInSynonym(name)] : [])]
+  const configured = defaultValuesOf(defaults, name)
+  const hasValue =
+    configured.length > 0 || (brokerName !== undefined && TOPIC_DEFAULTS[brokerName].hasBuiltInValue)
+  return [...own, ...(hasValue ? [...configured, builtInSynonym(name)] : [])]
 }
 
 /** The synonyms of a broker setting or a group config. As in Kafka, the list begins with the config's own name, or is empty. */
@@ -147,8 +149,8 @@ function ownSynonyms(
       { name, value: defaultValue, source: 'default' },
     ]
   const { target } = TOPIC_DEFAULTS[name]
-  const set = defaultValuesOf(defaults, target)
-  return [...set.slice(set.findIndex((one) => one.name === name)), builtInSynonym(target)]
+  const configured = defaultValuesOf(defaults, target)
+  return [...configured.slice(configured.findIndex((one) => one.name === name)), builtInSynonym(target)]
 }
 
 /** Whether a broker setting is null, like log.retention.ms while only log.retention.hours has a value. */

@@ -137,13 +137,15 @@ async function handleAlterConfigs({
     const resource = resourceKind(entry)
     const changes = toNativeConfigChanges(resource, entry.configs)
     await checkDeadLetterConfig(broker, { resource, name: entry.resourceName, changes }, permissions)
-    // Reset every config that the request omits. The topic defaults are not among the alterable names, so add those that are set.
+    // Reset every config that the request omits. A broker's defaults for topics are not among the alterable names, so add
+    // those that are set.
     const nodeId = entry.resourceName === '' ? null : Number(entry.resourceName)
-    const set = resource === 'broker' ? broker.newestImage.brokerConfigs.get(nodeId) : undefined
-    // The old default retention is not listed as the topic's own config, so a client that repeats all of those does not mean to end it.
+    const brokerConfigs = resource === 'broker' ? broker.newestImage.brokerConfigs.get(nodeId) : undefined
+    // A topic may still have the old default retention of seven days. That is not listed among its own configs, so a client that repeats
+    // all of those does not mean to end it.
     const topic = resource === 'topic' ? findTopic(broker.newestImage, entry.resourceName) : undefined
     const keepsRetention = topic !== undefined && expiresByOldDefault(topic.configs)
-    for (const name of [...ALTERABLE_CONFIG_NAMES[resource], ...(set?.keys() ?? [])]) {
+    for (const name of [...ALTERABLE_CONFIG_NAMES[resource], ...(brokerConfigs?.keys() ?? [])]) {
       if (keepsRetention && name === 'retention.ms') continue
       if (!changes.some((change) => change.name === name)) changes.push({ name, value: null })
     }
@@ -179,6 +181,7 @@ async function handleIncrementalAlterConfigs(
     }
     await checkDeadLetterConfig(broker, { resource, name, changes }, permissions)
     if (changes.length > 0) await forward(alterConfigs, { resource, name, changes, validateOnly })
+    // Without changes there is nothing to forward, but an unknown topic must still throw.
     else if (resource === 'topic') topicNamed(broker.newestImage, name)
     return {}
   })

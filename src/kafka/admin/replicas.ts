@@ -87,6 +87,7 @@ async function handleElectLeaders({
       )
     },
   )
+  // Forward one request for each topic. Its errors are written into the rows of `outcomes`.
   const forward = controllerForwarder(broker, timeoutMs)
   await processEntries(
     groupRowsByTopic(outcomes.filter(isAccepted)),
@@ -132,9 +133,9 @@ async function handleAlterReassignments({
 }
 
 /**
- * Removes standbys from the target of a reassignment. Metadata responses show Java clients the standbys among the replicas, so their tools
- * send them back. If too few replicas would remain, the author of the target counted on a standby in place of a replica. The target then
- * stays as it is, for the controller to refuse.
+ * Removes standbys, the nodes that copy every partition without being replicas, from the target of a reassignment. Metadata responses show
+ * Java clients the standbys among the replicas, so their tools send them back. If too few replicas would remain, the author of the target
+ * counted on a standby in place of a replica. The target then stays as it is, for the controller to refuse.
  */
 function withoutEchoedStandbys(
   image: ClusterImage,

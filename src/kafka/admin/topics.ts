@@ -139,7 +139,8 @@ async function handleDeleteTopics({
     entries,
     (entry) => entry,
     async ({ name, topicId }) => {
-      if ((name === null) === (topicId === NO_UUID)) {
+      const hasBothOrNeither = (name === null) === (topicId === NO_UUID)
+      if (hasBothOrNeither) {
         throw new VltavaError('INVALID_REQUEST', 'Give either the name of the topic or its id.')
       }
       if (name !== null) return { name, topicId: (await forward(deleteTopic, { name })).topicId }
@@ -164,9 +165,7 @@ const createPartitionsPolicy: Policy<typeof createPartitionsApi> = policy(
   },
 )
 
-/**
- * Adds the partitions. That moves keys, so it logs a warning if a queue of the topic delivers in key order, which later jobs could break.
- */
+/** Adds the partitions, and logs a warning if that may break the key order of a share group (see `findOrderRisks`). */
 async function handleCreatePartitions({
   broker,
   request: { topics, timeoutMs, validateOnly },
@@ -213,8 +212,8 @@ async function handleDeleteRecords({
 }
 
 /**
- * Adding partitions to a topic moves its keys. In a queue that orders jobs by key, a new job can then overtake an unfinished job of its
- * key. CreatePartitions can carry neither a confirmation nor a warning, so the broker logs a warning instead.
+ * Adding partitions to a topic moves its keys. In a queue (a share group) that delivers in key order, a new record can then overtake an
+ * unfinished one of its key. CreatePartitions can carry neither a confirmation nor a warning, so the broker logs a warning instead.
  *
  * This asks every group coordinator for its queues, and returns a warning for each growing topic in which an ordered queue has a backlog,
  * or for every topic if not all coordinators could be checked. It takes at most a quarter of the request's timeout, and never rejects.

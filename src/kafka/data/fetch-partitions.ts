@@ -1,6 +1,8 @@
 // The per-partition steps of Kafka's Fetch, with or without a session. Before the broker reads, `plan` turns a requested partition into a
 // read or an error. That includes the ACL check, and the redirect to a replica or standby in the client's rack (KIP-392). After the read,
 // `toResponse` translates the result for Kafka's response.
+//
+// A *standby* is a node, usually in another region, that copies every partition but is in no list of replicas.
 
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { ConsumerPosition } from '../../broker/fetch/consumer-fetch.ts'
@@ -111,11 +113,12 @@ export class PartitionTranslator {
       partition: requested.partition,
       fetchOffset: requested.fetchOffset,
     }
-    const sameRack = this.#readSourcesInClientRack(partition, position)
-    const isSameRack = sameRack.includes(this.#broker.nodeId)
-    if (isSameRack && this.#isStandby && this.#standbyReads.isLagging(position))
+    // This broker serves the read if it is one of the sources, or if there is none. Otherwise it redirects to the first.
+    const sources = this.#readSourcesInClientRack(partition, position)
+    const isSource = sources.includes(this.#broker.nodeId)
+    if (isSource && this.#isStandby && this.#standbyReads.isLagging(position))
       return KAFKA_ERRORS.OFFSET_NOT_AVAILABLE
-    const preferredReplica = isSameRack ? null : (sameRack[0] ?? null)
+    const preferredReplica = isSource ? null : (sources[0] ?? null)
     return {
       topicId: topic.topicId,
       partition: requested.partition,
@@ -125,7 +128,7 @@ export class PartitionTranslator {
       // A redirect to a follower reads no records, but the leader still checks that the offset is in range.
       maxBytes:
         preferredReplica === null ? clamp(requested.partitionMaxBytes, 1, FETCH_RESPONSE_MAX_BYTES) : 0,
-      fromReplica: isSameRack,
+      fromReplica: isSource,
       isolation: isolationOf(request),
       awaitsCommit: true,
       isUnfiltered: true,

@@ -59,10 +59,12 @@ export class FetchSessionSlot {
     const { sessionId, sessionEpoch } = call.request
     const session = this.#session?.id === sessionId ? this.#session : null
     if (sessionId !== NO_SESSION_ID) this.#abandonedCount = 0
+    // A full fetch. The initial epoch replaces any session by a new one, and the final epoch closes the session that it names.
     if (sessionId === NO_SESSION_ID || sessionEpoch === INITIAL_EPOCH || sessionEpoch === FINAL_EPOCH) {
       if (session !== null || sessionEpoch === INITIAL_EPOCH) this.close()
       return sessionEpoch === INITIAL_EPOCH ? this.#create(call) : null
     }
+    // An incremental fetch.
     if (session === null) return KAFKA_ERRORS.FETCH_SESSION_ID_NOT_FOUND
     if (sessionEpoch !== session.nextEpoch) return KAFKA_ERRORS.INVALID_FETCH_SESSION_EPOCH
     if (usesTopicIds(call) !== session.usesTopicIds) return KAFKA_ERRORS.FETCH_SESSION_TOPIC_ID_ERROR

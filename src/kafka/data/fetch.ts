@@ -46,6 +46,7 @@ export function addFetchHandler(router: KafkaRouter, broker: BrokerNode): void {
     if (typeof session === 'number') return { errorCode: session }
     const translator = new PartitionTranslator(call, standbyReads)
     if (session === null) return call.isThrottled === true ? {} : fetchWithoutSession(call, translator)
+    // The request has forgotten the last partition, which has closed the session.
     if (!slot.has(session)) return { sessionId: NO_SESSION_ID }
     return call.isThrottled === true
       ? { sessionId: session.id }

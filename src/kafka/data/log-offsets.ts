@@ -38,6 +38,7 @@ async function handleListOffsets({
   version,
 }: KafkaCall<typeof listOffsetsApi>): Promise<ResponseOf<typeof listOffsetsApi>> {
   checkPartitionsCount(request.topics.map(({ partitions }) => partitions))
+  // A partition that the request names more than once is refused.
   const counts = new Map<string, number>()
   for (const { name, partitions } of request.topics) {
     const topicId = broker.newestImage.topicIds.get(name) ?? ''

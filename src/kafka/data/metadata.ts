@@ -40,7 +40,8 @@ export function addMetadataHandler(router: KafkaRouter, broker: BrokerNode): voi
   const creator = new AutoTopicCreator(broker)
   router.handle(metadataApi, policy(ACTIONS.describeTopic, authorizeMetadata), async (call) => {
     const mayCreate = broker.settings.autoCreatesTopics && call.request.allowAutoTopicCreation
-    // Deduplicate topics, or a small request could cause a huge response.
+    // Deduplicate topics, or a small request could cause a huge response. Each name gets an error code, which the response uses only if
+    // the topic is missing by then.
     const errorsByName = new Map<string, number>()
     const ids = new Set<string>()
     const creating: Promise<unknown>[] = []
@@ -48,6 +49,7 @@ export function addMetadataHandler(router: KafkaRouter, broker: BrokerNode): voi
       const name = requestedName(requested)
       if (name === null) ids.add(requested.topicId)
       else if (!errorsByName.has(name)) {
+        // The first step that does not return null decides. A promise means that the topic is being created.
         const code =
           createTimerTopic(call, name) ?? errorIfMissing(broker, name, mayCreate) ?? creator.create(name)
         errorsByName.set(name, typeof code === 'number' ? code : KAFKA_ERRORS.LEADER_NOT_AVAILABLE)
@@ -95,8 +97,8 @@ async function authorizeMetadata(call: PolicyCall<typeof metadataApi>): Promise<
 }
 
 /**
- * Creates the timer topic if the request names it. A Kafka producer has no other way to get that topic, so this ignores
- * auto.create.topics.enable, and the request's flag.
+ * Creates the timer topic, which holds delayed records, if the request names it. A Kafka producer has no other way to get that topic, so
+ * this ignores auto.create.topics.enable, and the request's flag.
  * @returns the error code to return if the topic is still missing afterwards; null if there is nothing to create.
  */
 function createTimerTopic({ broker, permissions }: Call, name: string): Promise<number> | null {
@@ -124,7 +126,10 @@ function listsNodeAsLeader({ topics = [] }: Response, nodeId: number): boolean {
   return topics.some(({ partitions = [] }) => partitions.some(({ leaderId }) => leaderId === nodeId))
 }
 
-/** The error code to return if the topic is missing; null if it should be auto-created. */
+/**
+ * The error code to return if the topic is missing from `image`; null if it should be auto-created. A topic that is only in `newestImage`
+ * exists, but this broker has yet to apply it.
+ */
 function errorIfMissing(broker: BrokerNode, name: string, mayCreate: boolean): number | null {
   if (broker.newestImage.topicIds.has(name)) return KAFKA_ERRORS.LEADER_NOT_AVAILABLE
   // Tools probe for Kafka's internal topics; report those as unknown, not invalid.
@@ -143,8 +148,9 @@ function buildResponse(
   const reachable = new Set(brokers.map(({ nodeId }) => nodeId))
   const noListener =
     KAFKA_ERRORS[version < LISTENER_NOT_FOUND_FROM_VERSION ? 'LEADER_NOT_AVAILABLE' : 'LISTENER_NOT_FOUND']
-  // Only Java clients see standbys among the replicas. Java's consumer ignores a preferred read replica that is not listed there. Other
-  // clients need no such entry, and their tools would take it for a higher replication factor and an under-replicated partition.
+  // Standbys copy every partition without being replicas. Only Java clients see them among the replicas, because Java's consumer ignores a
+  // preferred read replica that is not listed there. The tools of other clients would take such an entry for a higher replication factor
+  // and an under-replicated partition.
   const standbyIds = connection.isJavaClient
     ? readableStandbys(broker, connection).map(({ nodeId }) => nodeId)
     : []
@@ -154,8 +160,9 @@ function buildResponse(
     isInternal: isCoordinatorTopic(name),
     partitions: partitions.map((partition) => {
       const metadata = partitionMetadata(image, partition, standbyIds)
-      // If this broker's lease has expired, its metadata may be stale. Kafka's clients cannot be told to request metadata elsewhere, but
-      // they do so once they are connected to another leader. So the response names another broker as the leader.
+      // The lease is the time for which this broker may serve without news from the cluster. Once it has expired, the metadata may be
+      // stale. Kafka's clients cannot be told to request metadata elsewhere, but they do so once they are connected to another leader. So
+      // the response names another broker as the leader.
       const leaderId = broker.lease.redirectFor({ topicId, partition: partition.partition })
       if (leaderId !== null && reachable.has(leaderId))
         return { ...metadata, errorCode: KAFKA_ERRORS.NONE, leaderId }

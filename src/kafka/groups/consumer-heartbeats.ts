@@ -158,10 +158,8 @@ function checkRequest(request: RequestOf<Api>): void {
       'INVALID_REQUEST',
       `A member epoch is ${STATIC_LEAVE_EPOCH} or more, got ${memberEpoch}.`,
     )
-  if (
-    memberEpoch === 0 &&
-    (rebalanceTimeoutMs < 0 || (subscribedTopicNames ?? subscribedTopicRegex) === null)
-  )
+  const lacksSubscription = (subscribedTopicNames ?? subscribedTopicRegex) === null
+  if (memberEpoch === 0 && (rebalanceTimeoutMs < 0 || lacksSubscription))
     throw new VltavaError(
       'INVALID_REQUEST',
       'A member that joins must send its rebalance timeout, and its topics or a pattern.',

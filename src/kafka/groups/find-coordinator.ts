@@ -44,6 +44,7 @@ export async function findCoordinator({
   const find = async (key: string): Promise<ResponseOf<typeof findCoordinatorApi>> => {
     try {
       const found = await findByKey(broker, request.keyType, key)
+      // If this broker has had no news from the cluster for too long (its lease has expired), it names the probable new leader.
       const brokerId = broker.lease.redirectFor(found) ?? found.brokerId
       const address = kafkaBroker(broker, connection, brokerId)
       if (address !== null) return address

@@ -199,8 +199,8 @@ function nameFilter(names: readonly string[]): (name: string) => boolean {
 }
 
 /**
- * `share` is set for a queue, and `members` has an epoch above 0 in a group of the consumer protocol. Any other group is classic. As in
- * Kafka, so is one that only stores offsets, with no protocol type.
+ * `share` is set for a share group, and `members` has an epoch above 0 in a group of the consumer protocol. Any other group is classic. As
+ * in Kafka, so is one that only stores offsets, with no protocol type.
  */
 function toGroupListing({
   groupId,

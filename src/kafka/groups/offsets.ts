@@ -36,6 +36,8 @@ import { splitAuthorizedGroups, whenGroupLoaded, whenGroupsLoaded } from './grou
 
 /** The first version of OffsetFetch that returns leader epochs. */
 const FETCH_LEADER_EPOCH_VERSION = 5
+/** The first version of OffsetFetch that has a list of groups instead of one. */
+const FETCH_GROUP_LIST_VERSION = 8
 
 type RequestedOffsets = readonly {
   readonly name: string
@@ -79,7 +81,7 @@ export function addOffsetHandlers(router: KafkaRouter): void {
     policy(ACTIONS.fetchOffsets, authorizeOffsetFetch),
     whenGroupsLoaded(
       ({ request, version }) =>
-        version < 8 ? [request.groupId] : request.groups.map(({ groupId }) => groupId),
+        version < FETCH_GROUP_LIST_VERSION ? [request.groupId] : request.groups.map(({ groupId }) => groupId),
       fetchOffsets,
     ),
   )
@@ -185,6 +187,7 @@ async function storeOffsets(
   { isById, store, errorCodeFor }: CommitVariant,
 ): Promise<ResponseOf<typeof offsetCommitApi>> {
   const positions: OffsetToCommit[] = []
+  /** The entries of the response that belong to `positions`, in the same order. They get their errors after the commit. */
   const accepted: { errorCode: number }[] = []
   const topics = requested.map(({ name, topicId, partitions }) => ({
     name,
@@ -234,7 +237,7 @@ async function authorizeOffsetFetch({
   permissions,
   serve,
 }: PolicyCall<typeof offsetFetchApi, string>): Promise<ResponseOf<typeof offsetFetchApi>> {
-  if (version < 8) {
+  if (version < FETCH_GROUP_LIST_VERSION) {
     const denial = check(request.groupId)
     if (denial === null) {
       const served = await serve()
@@ -323,7 +326,7 @@ async function fetchOffsets({
       }
     }
   }
-  if (version < 8) return fetchGroup({ ...request, memberId: null, memberEpoch: -1 })
+  if (version < FETCH_GROUP_LIST_VERSION) return fetchGroup({ ...request, memberId: null, memberEpoch: -1 })
   const requested = [...new Map(request.groups.map((group) => [group.groupId, group]))]
   return {
     groups: await Promise.all(

@@ -69,6 +69,10 @@ export class AddressAdvisor {
     state.pendingWarning?.cancel()
   }
 
+  /**
+   * A loopback address causes a warning at once, unless it is this broker's own and a port mapping may make it work. That case, and a
+   * bootstrap loop, count only if the client has a reason to come here, and then does not arrive in time.
+   */
   onAddressesGiven(client: ObservedClient, { brokers, leadsRequestedTopic }: GivenAddresses): void {
     const own = brokers.find(({ nodeId }) => nodeId === this.#nodeId)
     if (own === undefined || this.#isStopped) return

@@ -108,7 +108,8 @@ export class KafkaService {
     })
     const entryPoint = new SaslAuthenticator(broker, connection, this.#dispatcher)
     connection.start()
-    // A client that is still logging in waits for no disk, and kafkajs would take the lost connection for a refusal.
+    // The broker disconnects its clients if its disk has stalled. It spares one that is still logging in: that waits for no disk, and
+    // kafkajs would take the lost connection for a refusal.
     const disconnect = (): void => {
       if (entryPoint.isAdmitted) stream.close()
     }

@@ -53,6 +53,7 @@ export class KafkaThrottler {
     const isOneWay = usage === 'produce' && (call.request as RequestOf<typeof produceApi>).acks === 0
     const bytes = call.connection.heldBytes ?? throttled.sizeBytes
     if (!this.#hasMemoryToDelay(bytes, isOneWay)) {
+      // Serve a request at once if its client would not notice a refusal (acks=0), or if its delay has a limit anyway (fetch, priority).
       if (isOneWay || Number.isFinite(limitMs)) return serveOverQuota(throttled, account)
       throw new VltavaError(
         'SERVER_BUSY',

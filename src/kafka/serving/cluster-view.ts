@@ -1,5 +1,6 @@
 // The cluster as a Kafka client sees it: each broker with its address on the listener through which that client has connected, the standbys
-// (ADR 111) that the client may read from, and the leaders of partitions. An *ordinary* broker is one that is not a standby.
+// (ADR 111) that the client may read from, and the leaders of partitions. A *standby* is a node, usually in another region, that copies
+// every partition but is in no list of replicas. Any other broker is *ordinary*.
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import {
   type ClusterImage,
@@ -116,6 +117,7 @@ export class LeaderHints {
   forError(errorCode: number, { topicId, partition }: TopicPartition): LeaderHint {
     if (errorCode !== KAFKA_ERRORS.NOT_LEADER_OR_FOLLOWER && errorCode !== KAFKA_ERRORS.FENCED_LEADER_EPOCH)
       return {}
+    // After its lease has expired, this broker has had no news from the cluster for too long to name a leader.
     if (this.#broker.lease.hasExpired({ topicId, partition })) return {}
     const found = this.#broker.newestImage.topics.get(topicId)?.partitions[partition]
     if (found === undefined || found.leader === null) return {}

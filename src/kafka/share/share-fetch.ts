@@ -111,6 +111,10 @@ class ShareFetch {
     return response
   }
 
+  /**
+   * Waits for records in the session's partitions. A partition that fails does not end the wait at once: the others get a short time more,
+   * because the client would fetch again immediately.
+   */
   async #fetch(): Promise<Fetched> {
     const { clock } = this.#call.broker.environment
     const waitMs = clamp(this.#call.request.maxWaitMs, 0, SHARE_FETCH_WAIT_MAX_MS)
