@@ -233,7 +233,7 @@ function requireEachFits({ topic, key }: AnyCall, view: TopicView, write: Write,
   const value = write.values.reduce((longest, line) => (line!.length > longest!.length ? line : longest))
   const named = toHeaderBytes({ ...write.headers, ...(isDelayed && TIMER_HEADERS) })
   const headers = Object.entries(named).map(([name, bytes]) => ({ key: name, value: bytes }))
-  // Brokers leave this much of a timer's limit free if its topic compresses.
+  // For a delayed record, brokers leave this much of the limit free if its topic compresses.
   const mayGrow = isDelayed && /gzip|snappy|lz4|zstd/.test(view.allConfigs.get('compression.type') ?? '')
   const maxBytes = view.maxMessageBytes - (mayGrow ? 64 + (view.maxMessageBytes >> 7) : 0)
   const record = toRecordInput({ topic: topic.name, key, value, headers }, cpu, 0)
@@ -273,8 +273,9 @@ function guardsOf({ request, key }: AnyCall, options: HeaderOptions): Guards {
 
 function delayOf(url: URL): number | undefined {
   const text = parameter(url, 'delay')
-  const delayMs = text === null ? undefined : parseDurationMs(text)
-  if (delayMs !== null && (delayMs ?? 0) <= TIMER_DELAY_MAX_MS) return delayMs
+  if (text === null) return undefined
+  const delayMs = parseDurationMs(text)
+  if (delayMs !== null && delayMs <= TIMER_DELAY_MAX_MS) return delayMs
   throw badRequest(`The delay must be ${DURATION_FORMS}, and at most 366 days; got ${showValue(text)}.`)
 }
 
@@ -328,7 +329,8 @@ function receiptsOf(receipt: AppendReceipt): object[] {
 function idOf({ headers }: Request, { idHeader = 'Idempotency-Key' }: HeaderOptions): string | undefined {
   const standard = headers.get('idempotency-key')
   const id = headers.get(idHeader) ?? standard ?? undefined
-  if (id !== (standard ?? id)) throw badRequest(`${idHeader} and Idempotency-Key differ. Give only one id.`)
+  if (standard !== null && id !== standard)
+    throw badRequest(`${idHeader} and Idempotency-Key differ. Give only one id.`)
   const name = standard === null ? idHeader : 'Idempotency-Key'
   if (id === '') throw badRequest(`${name} is empty. Give it a value, or leave it out.`)
   return id

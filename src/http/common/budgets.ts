@@ -66,6 +66,10 @@ export class Budget {
     return this.#held.get(caller) ?? 0
   }
 
+  /**
+   * With `max` 32 and `callerMax` 26, a caller may hold 26 for every 6 that stay free: 26 while it is alone, and 13 while others hold 16.
+   * An unused budget grants any amount.
+   */
   fits(amount: number, caller: string): boolean {
     const { max, callerMax } = this.#limits
     const leftFree = max - this.used - amount
@@ -104,7 +108,8 @@ export class Budget {
   }
 
   #serveWaiters(): void {
-    // The loop comes to a caller again after it has moved that caller to the end.
+    // The loop comes to a caller again after it has moved that caller to the end. It passes over a caller whose amount does not fit, but
+    // stops at one that holds nothing, so that the next free amount goes there.
     for (const [caller, queue] of this.#waiters) {
       const next = queue.values().next().value!
       if (this.fits(next.amount, caller)) {

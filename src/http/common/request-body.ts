@@ -78,6 +78,7 @@ function receive(call: Call<string | null>, admit: Admit): Promise<Uint8Array> {
   }
   const cutOff = (): void => refuse(new HttpError('BUSY', 'The server has too many slow uploads. Try again.'))
   const upload: Upload = { memory, startMs: clock.monotonicMs(), cutOff }
+  // The first timer checks the permission of a body that is late. It then sets the second, which refuses the body.
   let timer = clock.setTimer(UNCHECKED_BODY.maxMs, () => {
     const late = `The body did not arrive within ${REQUEST_TIMEOUT_MS / 1000} seconds.`
     const leftMs = REQUEST_TIMEOUT_MS - UNCHECKED_BODY.maxMs

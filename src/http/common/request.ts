@@ -127,7 +127,7 @@ export function requireMatch(request: Request, reply: Reply): Reply {
 
 const WRITES = /^(?:POST|PUT|DELETE) /
 
-/** The operations that refuse, such as `PUT keys`; the names, with `?` before that of a parameter; and the remedy. */
+/** Each row has a pattern for operations such as `PUT keys`, the headers and `?parameters` that they refuse, and the remedy. */
 const REFUSALS: readonly (readonly [operations: RegExp, names: string, remedy: string])[] = [
   [/./, 'X-HTTP-Method-Override X-HTTP-Method X-Method-Override ?_method', 'Use that method itself.'],
   [WRITES, 'Content-Range Range ?offset', 'A write always applies to a whole value or stream.'],

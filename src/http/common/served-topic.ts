@@ -168,6 +168,7 @@ export class ServedTopic {
   }
 }
 
+/** Throws if storing `encoded` in place of `given` would change data that parsing cannot keep exactly, such as a large number. */
 function requireExact(
   format: CodecDefinition['format'],
   given: Uint8Array,

@@ -66,14 +66,18 @@ export class EventStream implements PageListener, BodyListener {
    */
   onPage(page: Page, isLast: boolean): void {
     const nowMs = this.#context.environment.clock.monotonicMs()
-    const isDue = isLast || nowMs >= this.#keepAliveAtMs || this.#opening !== null
+    const mustSend = isLast || nowMs >= this.#keepAliveAtMs || this.#opening !== null
     const isNews =
       page.data !== null ||
       page.isClosed ||
       (page.isUpToDate && !this.#isSentUpToDate) ||
-      (isDue && page.nextOffset !== this.#sentOffset)
-    const parts = isNews ? encodeParts(page, this.encoding, this.#cursor) : isDue ? [KEEP_ALIVE_COMMENT] : []
-    if (isDue) this.#keepAliveAtMs = nowMs + KEEP_ALIVE_MS
+      (mustSend && page.nextOffset !== this.#sentOffset)
+    const parts = isNews
+      ? encodeParts(page, this.encoding, this.#cursor)
+      : mustSend
+        ? [KEEP_ALIVE_COMMENT]
+        : []
+    if (mustSend) this.#keepAliveAtMs = nowMs + KEEP_ALIVE_MS
     if (isNews) {
       this.#sentOffset = page.nextOffset
       this.#isSentUpToDate = page.isUpToDate

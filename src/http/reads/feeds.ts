@@ -278,7 +278,8 @@ class PartitionFeeds {
     while (keyed.length > 0) {
       const feeds = keyed.splice(0, FILTER_KEYS_MAX)
       for (const group of [...this.#groups].toSorted((a, b) => a.feeds.length - b.feeds.length)) {
-        if (group.feeds.length > Math.min(feeds.length, FILTER_KEYS_MAX - feeds.length)) break
+        const isLarger = group.feeds.length > feeds.length
+        if (isLarger || feeds.length + group.feeds.length > FILTER_KEYS_MAX) break
         if (group.feeds[0]!.key === null) continue
         feeds.push(...group.feeds)
         this.#stop(group)

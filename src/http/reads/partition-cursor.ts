@@ -38,7 +38,7 @@ interface CursorAddress extends PartitionAddress {
   readonly key: Uint8Array | null
   /** A consistency token that each read of the log must include. */
   readonly after?: string
-  /** Set if the reader stops at the end, which an open transaction must then not pass for. */
+  /** Set if the reader stops at the end. It then waits for an open transaction, which would otherwise look like the end. */
   readonly mustReachEnd?: boolean
 }
 
@@ -138,6 +138,7 @@ export class PartitionCursor {
     const turns = budgets.readsAt(known?.leader ?? null, this.#hasBacklog ? 'backlog' : 'fresh')
     await turns.take(1, caller, environment.clock)
     // Readers of one stream that come back together share a read. `after` names the stream and the last record that they need.
+    // Without `after`, the key is this cursor, so nobody shares the read.
     const name = after === undefined ? this : JSON.stringify([after, from, readBytes])
     const shared = readsInFlight.get(name)
     try {

@@ -166,8 +166,12 @@ export class LiveRead {
     const latestMs = Math.min(untilMs, this.#endMs)
     const atMs = latestMs <= nowMs ? nowMs : Math.min(latestMs, nowMs + this.source.follow(this.#wake))
     this.#isWaiting = true
-    if (atMs <= nowMs) this.#wake()
-    if (atMs <= nowMs || (this.#timer !== null && this.#timerAtMs <= atMs)) return
+    if (atMs <= nowMs) {
+      this.#wake()
+      return
+    }
+    const hasEarlierTimer = this.#timer !== null && this.#timerAtMs <= atMs
+    if (hasEarlierTimer) return
     this.#timer?.cancel()
     this.#timerAtMs = atMs
     this.#timer = clock.setTimer(atMs - nowMs, () => {

@@ -1,8 +1,8 @@
 // Erases the expired HTTP streams of one topic, including those that nobody asks for again (ADR 112). A stream is one key of the topic.
 //
-// Two workers do this. The scheduler, a consumer group on the topic, sets a timer for each new stream that can expire. A due timer becomes
-// a job in the topic `expiry.<name>`. The eraser, a queue worker, then erases the stream, or sets the timer again if the stream was
-// renewed. The cluster stores all this state, so any number of gateways share the work.
+// Two workers do this. The scheduler, a consumer group on the topic, sets a *timer* for each new stream that can expire: a delayed record
+// for the topic `expiry.<name>`. The eraser, a share group on that topic, gets the record as a *job* once it is due. It erases the stream,
+// or sets the timer again if the stream was renewed. The cluster stores all this state, so any number of gateways share the work.
 //
 // Any producer may have written a record of either topic. So no record may stop the workers, or change the timer of another stream.
 import { InterruptibleSleep } from '../../base/async/waiting.ts'

@@ -87,6 +87,7 @@ class StreamSource implements Source {
     if (this.#isKnownAtEnd) cursor.skipToEnd(head.committed)
   }
 
+  /** If the stream breaks off within a page, this returns the data before that, and the next call throws the error. */
   async next(memory: Reservation): Promise<Page> {
     const values: Uint8Array[] = []
     let lead: Page['lead']
@@ -98,9 +99,13 @@ class StreamSource implements Source {
       for (const record of page.records) {
         const outcome = this.#advance(record)
         if (outcome instanceof HttpError) this.#pendingError = outcome
-        else if (outcome !== null && values.push(record.value!) === 1) lead = outcome.lead
+        else if (outcome !== null) {
+          if (values.length === 0) lead = outcome.lead
+          values.push(record.value!)
+        }
         if (this.#pendingError !== null) break
       }
+      // If the log ends before the last append that the head has counted, that append was deleted.
       if (isAtEnd && (this.#position?.count ?? -1) < this.#latest.count) this.#pendingError ??= gapError()
       // Read on if there is no data yet. A read can return only a record without data, if the next record is large.
       needsRead = this.#position === null || (values.length === 0 && page.records.length > 0 && !isAtEnd)

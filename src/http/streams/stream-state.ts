@@ -224,6 +224,8 @@ export function decideCreate(head: StreamHead | null, { data, closes, ...config 
 /**
  * A producer is the tuple [id, epoch, sequence]. `seq` is unrelated: it is the header Stream-Seq, a text that must ascend across all
  * writers. `state.closed` is the id of the producer that closed the stream, or true.
+ *
+ * The checks come in this order: a fenced producer, a closed stream, the content type, the expiry, the producer's sequence, Stream-Seq.
  */
 export function decideAppend(head: StreamHead | null, request: AppendRequest): Decision {
   if (head === null) return streamNotFound()
@@ -235,6 +237,7 @@ export function decideAppend(head: StreamHead | null, request: AppendRequest): D
     return new HttpError('STALE_PRODUCER_EPOCH', message, { 'producer-epoch': String(known[1]) })
   }
   if (state.closed !== undefined) {
+    // A closed stream accepts only a repetition of the request that closed it. Without a producer, any close without data counts as one.
     const isRepeat =
       producer === null
         ? body === null

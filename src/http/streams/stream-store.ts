@@ -153,6 +153,7 @@ export class StreamStore {
     const cached = this.#heads.get(this.#cacheKey(path))
     // Read an expired stream's head again. The owner is about to erase it, and must not do so for a client that has lost its permission.
     const isUsable = cached?.storeId === this.#id && !this.#hasExpired(cached.head)
+    // Only the first round may use the remembered head. Each later one reads the head from the brokers.
     for (let remembered = isUsable ? cached.head : undefined; ; remembered = undefined) {
       const head = remembered ?? (await this.#load(path, leftMs()))
       const current = head === null || this.#hasExpired(head) ? null : head
@@ -162,7 +163,9 @@ export class StreamStore {
         if (decision === 'done') return { head: current!, hasAppended: false }
         throw decision
       }
-      const outcome = head === current ? null : await this.asOwner((owner) => owner.#expire(path, head!))
+      // An expired stream must be erased before a new one takes its path.
+      const isExpired = head !== current
+      const outcome = isExpired ? await this.asOwner((owner) => owner.#expire(path, head!)) : null
       if (outcome === 'conflict') continue
       if (outcome === 'early')
         throw new HttpError(
