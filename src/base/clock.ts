@@ -23,12 +23,12 @@ export interface Clock {
 }
 
 /** The longest delay that setTimeout supports, about 24.8 days. */
-export const TIMER_DELAY_MAX_MS = 2 ** 31 - 1
+export const CLOCK_DELAY_MAX_MS = 2 ** 31 - 1
 
 export function clampTimerDelayMs(delayMs: number): number {
   // Node treats NaN as 1 ms, which would turn a miscalculation into a busy loop.
   assert(!Number.isNaN(delayMs), 'the delay of a timer is not a number')
-  return Math.min(Math.max(0, delayMs), TIMER_DELAY_MAX_MS)
+  return Math.min(Math.max(0, delayMs), CLOCK_DELAY_MAX_MS)
 }
 
 /** Keeps a rounding error in `nowMs` from choosing the same tick twice. */

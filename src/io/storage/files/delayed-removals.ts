@@ -1,7 +1,7 @@
 // Unlinks renamed `.deleted` files after `file.delete.delay.ms`, so that reads in flight can finish and an operator can undo a
 // mistake. A full disk cancels the delay, and startup removes any leftovers.
 import type { Clock, Timer } from '../../../base/clock.ts'
-import { TIMER_DELAY_MAX_MS } from '../../../base/clock.ts'
+import { CLOCK_DELAY_MAX_MS } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'
 
 const RETRY_DELAY_MS = 60_000
@@ -69,7 +69,7 @@ export class DelayedRemovals {
   /** Re-arms the timer until the removal is due: the delay may exceed the maximum timer delay. */
   #armTimer(pending: PendingRemoval): void {
     const leftMs = pending.dueMs - this.#clock.monotonicMs()
-    pending.timer = this.#clock.setTimer(Math.min(leftMs, TIMER_DELAY_MAX_MS), () => {
+    pending.timer = this.#clock.setTimer(Math.min(leftMs, CLOCK_DELAY_MAX_MS), () => {
       if (this.#clock.monotonicMs() < pending.dueMs) {
         this.#armTimer(pending)
         return
