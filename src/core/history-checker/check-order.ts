@@ -117,7 +117,7 @@ function checkPollContinuity(
   const origin = { key: log.key, process: operation.process, events: [lastRead.event, event] }
   const where = `${log.key}: process ${operation.process} had read up to ${describeRecord(lastRead.record)} (event ${lastRead.event})`
   if (delta < 1) {
-    const message = `${where} and then got ${describeRecord(next)} (event ${event}), which is not behind it.`
+    const message = `${where} and then got ${describeRecord(next)} (event ${event}), which does not come after it.`
     emit({ name: 'nonmonotonic-poll', ...origin, evidence: pair, message }, exemption)
   } else {
     const gap = skippedRecords(log, pair)

@@ -265,7 +265,7 @@ function decodeSendOrPoll(json: unknown, context: SendOrPollDecodeContext): Send
 
 function decodeSend(parts: readonly unknown[], { jsonPath, type }: SendOrPollDecodeContext): SendMicroOp {
   if (parts.length < 3 || parts.length > 4)
-    throwDecodeError(jsonPath, 'must be ["send", key, value] or have an offset behind', parts)
+    throwDecodeError(jsonPath, 'must be ["send", key, value] or have an offset at its end', parts)
   const key = decodeKey(parts[1], `${jsonPath}[1]`)
   const value = decodeHistoryValue(parts[2], `${jsonPath}[2]`)
   if (parts[3] === undefined || parts[3] === null) return ['send', key, value]

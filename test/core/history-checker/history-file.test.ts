@@ -182,7 +182,7 @@ describe('history files', () => {
     [
       'a send without a value',
       SENDING.replace('"x","a"', '"x"'),
-      'operation.steps[0] must be ["send", key, value] or have an offset behind',
+      'operation.steps[0] must be ["send", key, value] or have an offset at its end',
     ],
     [
       'an empty key',
