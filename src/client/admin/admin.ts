@@ -404,7 +404,7 @@ export class Admin {
     return await listMoves(call)
   }
 
-  /** Lists the topics, sorted by name. Internal topics, such as `__consumer_offsets`, are included only with `internal: true`. */
+  /** Lists the topics, sorted by name. The internal ones, such as `__consumer_offsets`, are included only with `internal: true`. */
   async listTopics(options: ListTopicsOptions = {}): Promise<readonly TopicListing[]> {
     const { internal, ...rest } = resolveOptions(LIST_TOPICS_OPTIONS, options, 'listTopics')
     const call = startCall(this.#context, rest, 'listTopics')
