@@ -90,7 +90,8 @@ function hashOf(bytes: Uint8Array): number {
 
 /**
  * Finds the runs that both strings share, with Myers' greedy search for the shortest edit script. `rows[e][d]` is the furthest position in
- * the base that can be reached with `e` single-byte edits, of which `d` are deletions.
+ * the base that can be reached with `e` single-byte edits, of which `d` are deletions. The other edits are insertions, so the position in
+ * the target is `e - 2 * d` further.
  */
 function findMatches(base: Uint8Array, target: Uint8Array, editsMax: number): Match[] | null {
   if (Math.abs(base.length - target.length) > editsMax) return null
@@ -113,6 +114,7 @@ function findMatches(base: Uint8Array, target: Uint8Array, editsMax: number): Ma
   return null
 }
 
+/** Follows the successful path back from its end, and returns its runs of equal bytes in ascending order. */
 function matchesOnPath(rows: readonly Int32Array[], deletionCount: number): Match[] {
   const matches: Match[] = []
   for (let edits = rows.length - 1, deletions = deletionCount; edits >= 0; edits--) {

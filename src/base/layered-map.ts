@@ -105,6 +105,7 @@ export class MapDraft<Value extends object | string | number> {
     return new LayeredMap(LayeredMap.partsOf(this.#whole), this.#size)
   }
 
+  /** Returns false if the change must go into a copy of the whole map: the map is small, the layer is full, or a deleted key returns. */
   #setInLayer(key: string, value: Value | null): boolean {
     if (this.#size <= PLAIN_ENTRIES_MAX || this.#original.size <= PLAIN_ENTRIES_MAX) return false
     if (this.#layered === null) {
@@ -139,6 +140,7 @@ export function changedKeys<Value>(
   if (before === after) return []
   const [old, next] = [LayeredMap.partsOf(before), LayeredMap.partsOf(after)]
   const [from, to] = old.base.entries === next.base.entries ? [old.layer, next.layer] : [before, after]
+  // The first loop finds the keys that `to` sets or deletes, and the second those that only `from` has.
   const changed: string[] = []
   for (const [key, value] of to) if (before.get(key) !== (value ?? undefined)) changed.push(key)
   for (const [key, value] of from)

@@ -110,7 +110,7 @@ export class AdaptiveTimeout {
     return Math.max(minMs, Math.ceil(HEADROOM * this.#longestMs))
   }
 
-  /** Records an attempt that ends now. */
+  /** Records an attempt that ends now. It is ignored if it took less than half as long as the one that is remembered. */
   recordSince(startedAtMs: number): void {
     const nowMs = this.#clock.monotonicMs()
     const tookMs = Math.min(nowMs - startedAtMs, ADAPTIVE_TIMEOUT_MAX_MS / HEADROOM)

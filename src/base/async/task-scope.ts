@@ -1,6 +1,8 @@
 // The owner of background work. Scopes nest: a node has the root, and its roles, their features and each leadership have children.
 // Cancellation is cooperative: a task checks `isStopped` between its steps, and whoever stops a scope also closes the stores and
 // connections that its tasks may be waiting for.
+//
+// `spawn` and `retry` run work until it returns once. `every` and `whenWoken` make loops, which run it again at an interval or on demand.
 
 import { AssertionError } from '../assert.ts'
 import { type Clock, type SkipListener, type Timer, timeSkipsOf } from '../clock.ts'
@@ -193,7 +195,11 @@ export class TaskScope {
     await this.#drained.promise
   }
 
-  /** `delayAfter` is called in the tick that sets the timer, so that a change of the interval cannot fall between the two. */
+  /**
+   * A loop is either running or idle. `wake` starts `runWhileDue`, which repeats the work while further runs are asked for. It then sets
+   * the timer for the next run: after the backoff if the last run has failed, and otherwise after `delayAfter` of its result.
+   * `delayAfter` is called in the tick that sets the timer, so that a change of the interval cannot fall between the two.
+   */
   #loop<T, E>(
     task: Task<E>,
     work: Work<T>,
