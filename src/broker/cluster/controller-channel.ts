@@ -133,8 +133,9 @@ export class ControllerChannel {
   }
 
   /**
-   * Sends a request to the active controller. Attempts that definitely had no effect are retried until the timeout.
-   * @throws VltavaError from the controller; REQUEST_TIMED_OUT (definite) if no controller was found in time
+   * Sends a request to the active controller. It is retried until the timeout, but only after a definite NOT_CONTROLLER or
+   * CONNECTION_FAILED. A request that gets no response is not retried, but the next one starts with a discovery.
+   * @throws VltavaError from the controller or the connection; REQUEST_TIMED_OUT (definite) if no controller was found in time
    */
   async request<Request, Response>(
     api: Api<Request, Response>,
@@ -328,6 +329,7 @@ export class ControllerChannel {
     const relayed = this.#relay.open(controllerId, candidates).then((route) => {
       if (chosen.route === 'undecided') chosen.route = route ?? 'direct'
     })
+    // Wait for the relay or the controller's own response, whichever comes first. If the direct query fails, only the relay counts.
     const decided = direct.then(() => (chosen.route === 'undecided' ? relayed : undefined))
     await settledWithin(clock, [Promise.race([relayed, decided])], this.roundTripTimeoutMs / 2)
     return chosen.route

@@ -42,6 +42,7 @@ type FetchedMetadata = { readonly committed: MetadataPosition | undefined } & (
 export class MetadataFollower {
   readonly #context: BrokerContext
   readonly #lease: LeaseKeeper
+  /** Leads to `#onImageFetched` in broker-node.ts, which gives the image to the partitions. */
   readonly #onImage: (change: ImageChange) => void
   #image: ClusterImage = EMPTY_IMAGE
   /**

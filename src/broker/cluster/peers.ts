@@ -1,6 +1,6 @@
 // Sends requests to other brokers, or to this one: by broker id, to a partition's leader, or to a coordinator. Each call makes
 // one attempt. The caller decides whether to retry, because some requests, such as those for transaction markers and for the
-// state of queues, carry epochs and sequence numbers that a retry must renew.
+// state of queues, carry epochs and sequence numbers that a retry must renew. `PeerRequestBatcher` combines small requests into one.
 
 import { AdaptiveTimeout } from '../../base/async/deadlines.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'

@@ -35,7 +35,7 @@ const NO_LIMITS: PointLimits = {
 /** The limits while the offsets of a cut are unknown: nothing may be deleted or compacted. */
 const HOLD_ALL: PointLimits = { startOffset: 0, lastStableOffset: 0, endOffset: 0 }
 
-/** A cut on its way to becoming the point. */
+/** A cut on its way to becoming the point. Its steps are `beginNext`, `setCut`, a wait for `awaited` to empty, `store` and `endNext`. */
 export class NextPoint {
   /** null until the cut has arrived. */
   partitions: Partitions | null = null
@@ -51,7 +51,7 @@ export class NextPoint {
 }
 
 export class PointGuard {
-  /** Called when the point has been removed. */
+  /** Called when the point has been removed. standby/point-keeper.ts sets it. */
   onRemoved: () => void = () => {}
   readonly #file: File
   readonly #log: Log

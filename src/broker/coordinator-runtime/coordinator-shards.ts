@@ -83,7 +83,7 @@ export class CoordinatorShards<S extends Shard> {
     for (const { shard, loader } of this.#byPartition.values()) if (!loader.hasEnded) yield shard
   }
 
-  /** The partitions that this broker leads. Throws while any of them is still loading. */
+  /** The partitions that this broker leads. Throws if any of them is not loaded, or is cut off. */
   loadedPartitions(): readonly PartitionIndex[] {
     const led = [...this.#byPartition].filter(([, { loader }]) => !loader.hasEnded)
     for (const [, { loader }] of led) this.#requireServing(loader)
@@ -134,7 +134,10 @@ export class CoordinatorShards<S extends Shard> {
     return found.shard
   }
 
-  /** Whether the shard of a key or partition is loading or about to load, or the topic is not in the metadata yet. */
+  /**
+   * Whether the shard of a key or partition is loading or about to load, or the topic is not in the metadata yet. If there is no shard yet,
+   * the call also gives priority to the creation of its log.
+   */
   isLoading(target: string | PartitionIndex): boolean {
     const topic = this.#topicImage()
     if (topic === null) return !this.#context.tasks.isStopped

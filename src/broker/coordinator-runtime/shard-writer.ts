@@ -82,7 +82,7 @@ export class ShardWriter<R> {
     this.#encode = encode
     this.#commitTimeout = new AdaptiveTimeout(clock)
     this.#writeTimeoutTimer = new WakeTimer(clock, () => this.#failOverdueWrites())
-    this.#lazyWriteTimer = new WakeTimer(clock, () => this.#newBufferedWrite())
+    this.#lazyWriteTimer = new WakeTimer(clock, () => this.#openPendingWrite())
     this.#overlapTimer = new WakeTimer(clock, () => this.#appendWhenDue())
     loader.tasks.own({ cancel: () => this.stop() })
   }
@@ -106,7 +106,7 @@ export class ShardWriter<R> {
 
   write(key: string, records: readonly R[]): void {
     if (records.length === 0) return
-    const write = this.#pendingWrite ?? this.#newBufferedWrite()
+    const write = this.#pendingWrite ?? this.#openPendingWrite()
     for (const record of records) write.records.push(record)
     this.#lastWriteByKey.set(key, write)
   }
@@ -135,7 +135,7 @@ export class ShardWriter<R> {
    */
   confirmLeadership(noOp: R): Promise<void> {
     this.requireWritable()
-    if (this.#pendingWrite === null) this.#newBufferedWrite().records.push(noOp)
+    if (this.#pendingWrite === null) this.#openPendingWrite().records.push(noOp)
     return this.#pendingWrite!.stored.promise
   }
 
@@ -189,13 +189,14 @@ export class ShardWriter<R> {
 
   /** Readies the pending write for a batch of a transaction. The plain records before it are batched first, which keeps the order. */
   #beginBatch(keys: readonly WriteKey[]): BufferedWrite<R> {
-    const write = this.#pendingWrite ?? this.#newBufferedWrite()
+    const write = this.#pendingWrite ?? this.#openPendingWrite()
     this.#batchPlainRecords(write)
     for (const key of keys) this.#lastWriteByKey.set(key, write)
     return write
   }
 
-  #newBufferedWrite(): BufferedWrite<R> {
+  /** Starts the pending write with the lazy records. Its append comes in a later turn, so the caller can still add records. */
+  #openPendingWrite(): BufferedWrite<R> {
     const { environment } = this.#loader
     const createdAtMs = environment.clock.monotonicMs()
     const deadlineMs = createdAtMs + this.#commitTimeout.atLeast(this.#commitTimeoutMs)
@@ -239,6 +240,7 @@ export class ShardWriter<R> {
     })
   }
 
+  /** Appends the pending write. It is then in flight until its commit, which ends all waits for it. */
   async #commitPendingWrite(): Promise<void> {
     const { role, environment } = this.#loader
     const write = this.#pendingWrite!
@@ -283,6 +285,7 @@ export class ShardWriter<R> {
       write.appends.push(() => {
         // Reset the offset and epoch that a failed append may have assigned.
         writeBaseOffsetAndEpoch(batch, 0, { baseOffset: 0, leaderEpoch: -1 })
+        // The append has acks=all, and is not pipelined.
         return this.#loader.role.appendValidated(batch, -1, false)
       })
   }

@@ -199,6 +199,7 @@ export class ClusterCutter {
     const holds = brokers.map(([brokerId, partitions]) =>
       context.peers.toBroker(brokerId, holdMarkers, { ...lease, partitions, omitted }, { timeoutMs }),
     )
+    // Release the holds even if a hold or the work has failed. That failure is thrown afterwards.
     const [outcome] = await Promise.allSettled([Promise.all(holds).then(work)])
     const releases = await Promise.allSettled(
       brokers.map(([brokerId]) => context.peers.toBroker(brokerId, releaseMarkers, { holdId }, PEER_TIMEOUT)),

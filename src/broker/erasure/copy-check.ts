@@ -6,8 +6,8 @@
 // live log that may still contain them.
 //
 // Each check returns the copies that remain, with a reason: `scheduled` (their removal is pending), `unreachable` (they could not be
-// checked) or `other-file` (a stray file). The journal may have the records too, so a checkpoint wipes it before removed copies are
-// reported as gone.
+// checked) or `other-file` (a stray file, or a job result that the broker will not remove). The journal may have the records too, so a
+// checkpoint wipes it before removed copies are reported as gone.
 
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { hostsPartition, type TopicImage } from '../../core/metadata/cluster-image.ts'

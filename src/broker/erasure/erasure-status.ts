@@ -58,8 +58,8 @@ type Pending = Response['pending'][number]
 const UNREACHABLE: CheckResult = { reason: 'unreachable', path: null }
 
 /**
- * Serves the requests that report the progress of an erasure. It is a feature of its own because it needs the key index, the queues and the
- * log cleaner (ADR 117).
+ * Serves the requests that report the progress of an erasure, and the one with which marker-deletion.ts has its copies removed. It is a
+ * feature of its own because it needs the key index, the queues and the log cleaner (ADR 117).
  */
 export function erasureFeature(context: ErasureContext): BrokerFeature {
   return {
@@ -110,11 +110,11 @@ class ErasureStatus {
       body: { copies: await copies.checkInternalTopics(body) },
     }))
     router.handle(checkErasure, async ({ body }) => ({
-      body: await this.#check(this.#context.nodeId, body),
+      body: await this.#checkLog(this.#context.nodeId, body),
     }))
   }
 
-  /** At the leader: finds the key's latest marker, and lists what each broker may still have of the erased records. */
+  /** At the leader: finds the key's latest marker, and asks each broker first about the erased partition, and then about copies. */
   async #describe(request: Request): Promise<Response> {
     const { registry, settings, freshImage } = this.#context
     const { topicId, partition } = request
@@ -135,7 +135,7 @@ class ErasureStatus {
       isBrokerUnfenced(broker) ? [brokerId] : [],
     )
     const checkReplica = async (brokerId: NodeId): Promise<Pending[]> => {
-      const { reason, path } = live.includes(brokerId) ? await this.#check(brokerId, check) : UNREACHABLE
+      const { reason, path } = live.includes(brokerId) ? await this.#checkLog(brokerId, check) : UNREACHABLE
       return reason === null ? [] : [{ brokerId, reason, path }]
     }
     const replicas = (await Promise.all(Array.from(brokers.keys(), checkReplica))).flat()
@@ -198,7 +198,7 @@ class ErasureStatus {
     )
   }
 
-  async #check(brokerId: NodeId, check: Check): Promise<CheckResult> {
+  async #checkLog(brokerId: NodeId, check: Check): Promise<CheckResult> {
     const { nodeId, peers } = this.#context
     try {
       if (brokerId === nodeId) return await this.#checkLocally(check)

@@ -64,6 +64,7 @@ export async function beforeRecordDeletion(
   let marker: Offset | null = null
   const find = async (): Promise<HasMarkers> => {
     try {
+      // Finding no marker proves something only if the index covers every offset of the range that can have one.
       const isCovered = keyIndex.coveredBelow >= Math.min(endOffset, keyIndex.unerasedFrom + 1)
       marker = await keyIndex.latestErasure(null, { startOffset: log.logStartOffset, endOffset })
       if (marker !== null) return 'yes'
@@ -74,6 +75,7 @@ export async function beforeRecordDeletion(
     return 'maybe'
   }
   await whenCopiesAreGone(context, topicId, find, deadlineMs)
+  // Remember the latest marker that goes, so that find-erasures can still report it.
   keyIndex.deletedErasure = Math.max(keyIndex.deletedErasure, marker ?? -1)
 }
 
@@ -183,7 +185,10 @@ function findAbsentHolder(
   return null
 }
 
-/** Resolves to the cause and the remedy, or to null. It names no other topic, which the caller may not be allowed to know. */
+/**
+ * Has the broker remove its copies of the topic's erased records. Resolves to null if it has none left, and otherwise to the cause and the
+ * remedy. That text names no other topic, which the caller may not be allowed to know.
+ */
 async function findObstacle(
   { peers }: HostingContext,
   brokerId: NodeId,

@@ -92,6 +92,7 @@ export class LeadershipConfirmer {
     const byController = fallback.promise.then(async () => {
       if (await this.#query('controller', role)) outcome.resolve('controller')
     })
+    // Once both ways have ended, `fail` takes effect only if neither has confirmed.
     Promise.all([byReplicas, byController]).then(fail, outcome.reject)
     try {
       return await outcome.promise

@@ -1,5 +1,6 @@
-// The consumer's side of a fetch. `FetchHandler` runs the steps that all fetches share, and calls this to read one partition with the
-// consumer's permissions, isolation level and key filter.
+// The consumer's side of a fetch. `handle` passes a request through `WaitingFetchBudget.serve`, at the end of this file, to
+// `FetchHandler.handle`. That runs the steps that all fetches share, and calls `read` here for each partition, which applies the consumer's
+// permissions, isolation level and key filter.
 //
 // Hidden offsets are those of transaction markers and aborted batches. Native clients get the consumer view of a log, in which empty
 // batches take their place.
@@ -171,6 +172,7 @@ export class ConsumerFetch implements FetchStrategy<Request, ConsumerPosition> {
       const check = replica.checkPosition(position)
       if (position.keyFilter !== undefined) {
         const filtered = { partition, replica, filter: position.keyFilter, position }
+        // Any other position gets the same result as without a filter, below.
         if (check === null || this.filteredReads.maySkipToLogStart(filtered)) {
           const data = this.filteredReads.fetch(filtered, limit)
           return data instanceof Promise

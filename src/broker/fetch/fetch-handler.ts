@@ -12,8 +12,8 @@
 // 5. A distant fetcher can grant a *window*, a number of bytes that the broker may send before its next request. Repeat steps 2 to 4 for
 //    such further responses, called *pushes*.
 //
-// These are not async functions: a fetch served from memory completes synchronously, and memory that the budget grants must be taken within
-// its callback.
+// Steps 1 to 4 are not async functions: a fetch served from memory completes synchronously, and memory that the budget grants must be taken
+// within its callback.
 
 import { totalBytes } from '../../base/bytes.ts'
 import { pendingUpdates, type SessionPartition } from '../../core/replication/fetch-session.ts'
@@ -170,6 +170,7 @@ interface ReadAttempt<Position> {
   readonly reservation: ResponseMemoryReservation
   /** Whether the fetch can complete: it has `minBytes`, or a result that must not wait, such as an error. */
   readonly isSatisfied: boolean
+  /** Whether a limit on bytes has left readable records, or whole partitions, out of this attempt. */
   readonly hasUnreadRecords: boolean
   /** Whether there are records to read, but no response memory for them. */
   readonly lacksMemory: boolean
@@ -191,6 +192,7 @@ class FetchOperation<Request extends FetchRequest, Position extends ReadPosition
 
   run(): FetchResult | Promise<FetchResult> {
     const { request, partitions } = this.#call
+    // Park without any read if all partitions are caught up.
     if (request.minBytes > 0 && partitions.canParkUnread()) {
       partitions.memoryPriority.markCaughtUp()
       return this.#park(true)
@@ -277,7 +279,7 @@ class FetchOperation<Request extends FetchRequest, Position extends ReadPosition
     const { request, partitions } = this.#call
     const included: SessionPartition<Position>[] = []
     const data: PartitionData[] = []
-    const unread: SessionPartition<Position>[] = []
+    const leftOver: SessionPartition<Position>[] = []
     let isSatisfied = partitions.mustComplete
     let hasUnreadRecords = isPartial
     let bytes = 0
@@ -293,7 +295,7 @@ class FetchOperation<Request extends FetchRequest, Position extends ReadPosition
         hasUnreadRecords ||= result.batchesBytes > 0 && strategy.hasMore(position, result)
       } else {
         if (strategy.hasMore(position, result)) {
-          unread.push(partition)
+          leftOver.push(partition)
           hasUnreadRecords ||= position.maxBytes > 0
         }
         const { mustRespond, isHighWatermarkNew } = pendingUpdates(partition, result.bounds)
@@ -309,8 +311,9 @@ class FetchOperation<Request extends FetchRequest, Position extends ReadPosition
     const isCapped = hasUnreadRecords && reservation.maxBytes < request.maxBytes
     isSatisfied ||= bytes >= request.minBytes || (isCapped && bytes > 0)
     const lacksMemory = isCapped && reservation.maxBytes === 0
-    // If this attempt becomes the response, only the records that it leaves out need another read.
-    partitions.requeue(isSatisfied && !lacksMemory ? unread : this.#notifyHighWatermarks(read, results))
+    // If this attempt becomes the response, only the records that it leaves out need another read. Otherwise it is discarded, and every
+    // partition with something to report is read again.
+    partitions.requeue(isSatisfied && !lacksMemory ? leftOver : this.#notifyHighWatermarks(read, results))
     return { included, data, reservation, isSatisfied, hasUnreadRecords, lacksMemory }
   }
 
@@ -380,10 +383,7 @@ class FetchOperation<Request extends FetchRequest, Position extends ReadPosition
 
   // Step 3: wait.
 
-  /**
-   * Responds if the read has found enough, and otherwise parks the fetch. `isJustChecked` is false after a file read, during which a
-   * partition may have changed.
-   */
+  /** Responds if the read has found enough, and otherwise parks the fetch. `isJustChecked` is false if the read had to wait. */
   #respondOrPark(attempt: ReadAttempt<Position>, isJustChecked: boolean): FetchResult | Promise<FetchResult> {
     // A fetch with no hosted partition to wait on could never be woken, so respond now.
     if (attempt.isSatisfied || this.#call.partitions.waitLists.length === 0) return this.#respond(attempt)
@@ -391,6 +391,7 @@ class FetchOperation<Request extends FetchRequest, Position extends ReadPosition
     return this.#park(isJustChecked)
   }
 
+  /** @param isJustChecked whether no partition can have changed since the last check, so that the fetch need not read again at once */
   #park(isJustChecked: boolean): Promise<FetchResult> {
     const { request, connection, partitions, session } = this.#call
     const options = {

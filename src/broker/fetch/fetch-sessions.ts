@@ -1,9 +1,11 @@
 // The broker's state of fetch sessions (KIP-227): the position of a fetcher in each partition, and which partitions have changed.
 //
-// A fetch is *parked* while it waits for records. It is then in *wait lists*, whose fetches a partition wakes when it changes. A partition
-// of a session is *dirty* if it must be read again. A `Position` is what a consumer or a follower has requested of one partition. A session
-// also times two things: the pushes to a distant fetcher (`FetchWindow`), and the news of high watermarks to a follower
-// (`HighWatermarkDelay`).
+// A fetch is *parked* while it waits for records. Without a session, it is in the *wait lists* of its partitions, which wake it directly.
+// With a session, a change takes three steps. The partition's wait list calls the session's `PartitionSubscription`. The session marks the
+// partition *dirty*, which means that it must be read again. It then wakes its own wait list, in which its fetch is parked.
+//
+// A `Position` is what a consumer or a follower has requested of one partition. A session also times two things: the pushes to a distant
+// fetcher (`FetchWindow`), and the news of high watermarks to a follower (`HighWatermarkDelay`).
 
 import { WakeTimer } from '../../base/async/deadlines.ts'
 import { InterruptibleSleep } from '../../base/async/waiting.ts'
@@ -27,6 +29,7 @@ import { type FetchConnection, ReaderMemoryPriority } from './response-memory-bu
 export interface FetchPartitions<Position> {
   readonly isSession: boolean
   readonly memoryPriority: ReaderMemoryPriority
+  /** Where the fetch parks: in the session's own list, or else in those of the partitions. */
   readonly waitLists: readonly ParkedFetches[]
   /** Whether the fetch must complete now, because its session has ended or has another request waiting. */
   readonly mustComplete: boolean
@@ -62,7 +65,7 @@ interface SessionStrategy<Position> {
   canDelayHighWatermark?(position: Position): boolean
 }
 
-/** The session cache. A session lives as long as its connection and is never evicted. */
+/** The session cache. A session stays until it is closed or replaced, or its connection closes. It is never evicted. */
 export class FetchSessions<Position> {
   readonly #clock: Clock
   readonly #strategy: SessionStrategy<Position>

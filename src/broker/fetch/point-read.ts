@@ -250,6 +250,7 @@ async function readBatches(
       firstOffset = offset
       continue
     }
+    // Take whole batches until they have `limit` records. The first batch may begin before `offset`, and those records do not count.
     for (const chunk of chunks) {
       let end = 0
       for (; end < chunk.length && recordsLeft > 0; end += batchSizeOf(chunk, end)) {

@@ -22,7 +22,7 @@ export interface FetchConnection {
   delayNextRequest?(delayMs: number): void
 }
 
-/** `tailing`: a consumer at the end of its partitions. `backlog`: any other consumer. */
+/** `tailing`: a consumer at the end of its partitions, or a single read that a user probably awaits. `backlog`: other readers. */
 export type ReadPriority = 'follower' | 'tailing' | 'backlog'
 
 /** The minimum wait for memory, so that a client with `maxWaitMs` 0 does not spin on empty responses. */
@@ -46,7 +46,7 @@ interface PriorityMemoryPool {
   readonly accounts: Map<FetchConnection, ConnectionMemoryAccount>
   readonly accountsHoldingMemory: LinkedQueue<ConnectionMemoryAccount>
   holdingCount: number
-  /** The accounts that wait for others to free memory, oldest first. */
+  /** The accounts that wait for others to free memory, oldest first. One whose wait has timed out keeps its place for a while. */
   readonly waitingAccounts: Set<ConnectionMemoryAccount>
 }
 
@@ -200,6 +200,7 @@ export class ResponseMemoryBudget {
       : Math.min(Math.max(shareBytes - heldBytes, RESERVATION_MIN_BYTES), freeBytes)
   }
 
+  /** An account that takes memory, and has no request waiting, leaves the queue. Freed memory resumes the waiting requests. */
   #adjustHeldBytes(account: ConnectionMemoryAccount, moreBytes: number): void {
     const { pool } = account
     account.heldBytes += moreBytes

@@ -28,6 +28,7 @@ interface ReceivedPartition {
   readonly batches: Uint8Array
 }
 
+/** A partition that the leader is pushing, from the first response with `continuesAt` until it is listed again or abandoned. */
 interface ContinuedFetch {
   readonly key: PartitionKey
   /** The fetch state with which a request last listed the partition. */
@@ -48,7 +49,7 @@ interface ContinuedFetchesOptions {
   readonly waitingMaxBytes: () => number
   /** The partition's responses must be ignored until a request has listed it again. */
   readonly onAbandoned: (key: PartitionKey) => void
-  /** Called when the log has grown beyond the end that the leader was last told. */
+  /** Called when the log has grown beyond the end that the leader was last told. replica-fetcher.ts then sends a notification. */
   readonly onAppended: (key: PartitionKey, flushedOffset: Offset) => void
 }
 

@@ -3,9 +3,10 @@
 // The requests belong to a *fetch session*, in which the leader remembers every partition, so a request lists only those that changed.
 //
 // Usually one fetch is in flight, and it waits at the leader until there are records. If a partition must be listed meanwhile, a second
-// fetch makes the leader respond to the first. An fsync is reported in a notification instead. A distant leader also *pushes* further
-// responses between two fetches, which ContinuedFetches applies in order. Each fetch grants a *window* of bytes for them. The leader can
-// let the window *stand*, which means that it keeps pushing for a while, and no fetch needs to be in flight.
+// fetch makes the leader respond to the first. The next fetch reports an fsync. If that fetch has left already, a notification reports it.
+//
+// A distant leader also *pushes* further responses between two fetches, which ContinuedFetches applies in order. Each fetch grants a
+// *window* of bytes for them. The leader can let the window *stand*: it keeps pushing for a while, and no fetch needs to be in flight.
 
 import { AssertionError } from '../../base/assert.ts'
 import { CoalescedTask, queueMicrotask } from '../../base/async/microtask.ts'
@@ -292,6 +293,7 @@ export class ReplicaFetcher implements LeaderFetcher, LeaderLiveness {
         if (this.#fetchesInFlight.length === 0) this.#awaitingResponseSinceMs = null
         break
       }
+      // Partitions that are still to be listed get a second fetch.
       this.maybeSendFetch()
       let operations: readonly LogOperation[]
       try {
@@ -425,6 +427,7 @@ export class ReplicaFetcher implements LeaderFetcher, LeaderLiveness {
         counters.topic(role.topicId).replicationBytesIn += batches.length
         this.#throttle.charge(this.#toPartitionReplica(role), batches.length)
       }
+      // Both ways lead to `handleResponse` in partition/follower-role.ts, which appends the batches to the log.
       if (response.continuesAt !== undefined || this.#continued.has(key))
         this.#continued.receive(key, fetchState, { response, batches }, operations)
       else operations.apply(key, fetchState, toFetchResponse(response, batches))
@@ -478,7 +481,10 @@ export class ReplicaFetcher implements LeaderFetcher, LeaderLiveness {
     if (this.#responsesBeingApplied === 0) this.maybeSendFetch()
   }
 
-  /** Reports an fsync to the leader: at once if the partition is in the session, otherwise with the next fetch. */
+  /**
+   * Reports an fsync to the leader. That takes a notification if the partition's fetch offset has been sent already, or if the leader is
+   * pushing the partition. Otherwise the next fetch reports it.
+   */
   reportFlush(key: PartitionKey, flushedOffset: Offset): void {
     this.#sessionReader.markMaybeChanged(key)
     if (!this.#sessionReader.isFetchOffsetSent(key) && !this.#continued.has(key)) return

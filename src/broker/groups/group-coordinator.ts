@@ -333,7 +333,7 @@ export class GroupCoordinator {
     read: (group: Group, catalog: TopicCatalog) => T,
   ): Promise<T> {
     const { clock } = this.context.environment
-    // null stands for all partitions.
+    // The partitions that must be stable: null stands for all, and an empty list for none.
     const mustBeStable = requireStable ? requested : []
     // With `requireStable`, first confirm that this broker is still the coordinator. A deposed one would miss the offsets that transactions
     // have committed at its successor, and the consumer would process their input again.
@@ -424,7 +424,7 @@ export class GroupCoordinator {
     return this.#shards.waitWhileLoading(groupId, timeoutMs)
   }
 
-  /** The `__consumer_offsets` partitions that this broker leads. Throws while any of them is still loading. */
+  /** The `__consumer_offsets` partitions that this broker leads. Throws unless all are loaded and may serve requests. */
   loadedPartitions(): readonly PartitionIndex[] {
     return this.#shards.loadedPartitions()
   }

@@ -110,6 +110,7 @@ export class GroupHistories {
     return series
   }
 
+  /** Also sets `#isFull` if the bytes do not fit. */
   #hasRoomFor(bytes: number): boolean {
     const hasRoom = this.#usedBytes + bytes <= this.#limitBytes
     if (!hasRoom) this.#isFull = true
@@ -162,6 +163,7 @@ export class GroupSeries {
   readonly #ring = new Float32Array(TRAFFIC_HISTORY_STEPS * FIELDS.length)
   /** For each topic that the ring may have figures of, the latest step that may have them. */
   readonly #lastStepByTopic = new Map<TopicName, number>()
+  /** The leader's totals in each partition's last write. The next write counts what they have grown by. */
   readonly #lastWrites = new Map<PartitionKey, AttemptCounts & { stateEpoch: number; step: number }>()
   readonly #counters = { succeeded: 0, failed: 0, uncountedWrites: 0 }
   #countersAtStepStart: Counters = { ...this.#counters }

@@ -3,6 +3,12 @@
 //
 // A group changes in memory first, and the response waits until the records of that change are replicated. An offset is *unstable* while an
 // open transaction has committed it. A group's *retry topic* is the topic through which its replayed dead letters reach it.
+//
+// These methods all run an operation on a group at once, and differ in what they check before it and wait for after it:
+// - `applyNow` neither checks nor waits.
+// - `apply` waits until the group's records are replicated.
+// - `applyIfWritable` is like `apply`, but first throws if the log cannot commit records now.
+// - `applyAndConfirm` throws likewise, and waits for a new append, which also proves that this broker is still the coordinator.
 
 import { WakeTimer } from '../../base/async/deadlines.ts'
 import { type Deferred, deferred } from '../../base/async/promises.ts'
@@ -146,7 +152,7 @@ export class GroupShard {
     return this.#loader.load(() => new GroupReplay(this.#restoredEpoch), install)
   }
 
-  /** A heartbeat of the KIP-848 protocol, where member epoch 0 is a join. While the log is unwritable, only joins are rejected. */
+  /** A heartbeat of the KIP-848 protocol, where member epoch 0 is a join. A join needs a writable log, and any other only buffer space. */
   heartbeat(groupId: string, request: Heartbeat, connection: MemberConnection): Promise<HeartbeatResult> {
     const { memberId, memberEpoch, metadata } = request
     if (memberEpoch === 0) this.admitMember(groupId, { memberId, instanceId: metadata.instanceId })
@@ -224,7 +230,7 @@ export class GroupShard {
     return listed
   }
 
-  /** Applies the operation to the group now; resolves or rejects once the group's state is replicated. */
+  /** Even an error of the operation waits for the replication. */
   async apply<T>(groupId: string, operation: Operation<T>): Promise<T> {
     try {
       return this.applyNow(groupId, operation)
@@ -308,7 +314,6 @@ export class GroupShard {
     })
   }
 
-  /** Like `apply`, but it settles only after `confirmLeadership`, and so never with the stale view of a deposed coordinator. */
   async applyAndConfirm<T>(groupId: string, operation: Operation<T>): Promise<T> {
     this.#writer.requireWritable()
     try {
@@ -344,7 +349,7 @@ export class GroupShard {
       this.memberConnections.attach(groupId, memberId, connection)
   }
 
-  /** Applies the operation and its effects without waiting for replication. An unknown group starts out empty. */
+  /** An unknown group starts out empty. The operation collects its effects in `ctx`, and `#applyEffects` carries them out. */
   applyNow<T>(groupId: string, operation: Operation<T>): T {
     const ctx = this.#newContext(groupId)
     const group =

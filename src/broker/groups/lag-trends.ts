@@ -37,7 +37,7 @@ import type { GroupExtent, GroupReading } from './group-histories.ts'
 const SAMPLES_PER_STEP = TRAFFIC_HISTORY_STEP_MS / LAG_SAMPLE_INTERVAL_MS
 
 /** The recent samples behind the trend of one partition. They are no part of the charts. */
-interface LagHistory {
+interface TrendSamples {
   readonly groupOffset: GroupOffset
   readonly samples: readonly LagSample[]
 }
@@ -58,7 +58,7 @@ export class LagTrends {
   readonly #context: GroupsContext
   readonly #groups: GroupCoordinator
   /** Lag samples by group id, for lagging partitions only. Rebuilt at each sample to bound its size. */
-  #lagHistoriesByGroup = new Map<string, ReadonlyMap<PartitionKey, LagHistory>>()
+  #trendSamplesByGroup = new Map<string, ReadonlyMap<PartitionKey, TrendSamples>>()
   #sampleCount = 0
 
   constructor(groups: GroupCoordinator) {
@@ -78,7 +78,7 @@ export class LagTrends {
 
   /** The lag trends of the group's partitions that have lagged for at least two samples. */
   forGroup(groupId: string): readonly LagTrend[] {
-    return [...(this.#lagHistoriesByGroup.get(groupId)?.values() ?? [])].flatMap(
+    return [...(this.#trendSamplesByGroup.get(groupId)?.values() ?? [])].flatMap(
       ({ groupOffset, samples }) => {
         const { topic, topicId, partition } = groupOffset
         const growthPerSecond = lagGrowthPerSecond(samples)
@@ -163,24 +163,24 @@ export class LagTrends {
     atMs: number,
     highWatermarkOf: (key: PartitionKey) => number | undefined,
   ): void {
-    const next = new Map<string, ReadonlyMap<PartitionKey, LagHistory>>()
+    const next = new Map<string, ReadonlyMap<PartitionKey, TrendSamples>>()
     for (const { groupId, offsets } of groups) {
-      const histories = new Map<PartitionKey, LagHistory>()
+      const byPartition = new Map<PartitionKey, TrendSamples>()
       for (const groupOffset of offsets) {
         const key = keyOf(groupOffset)
-        const before = this.#lagHistoriesByGroup.get(groupId)?.get(key)?.samples ?? []
+        const before = this.#trendSamplesByGroup.get(groupId)?.get(key)?.samples ?? []
         const { offset: committedOffset, committedAtMs } = groupOffset
         const highWatermark = highWatermarkOf(key)
-        // Keep the history while the high watermark is unknown, as during a leader change.
+        // Keep the samples while the high watermark is unknown, as during a leader change.
         const samples =
           highWatermark === undefined
             ? before
             : withSample(before, { atMs, highWatermark, committedOffset, committedAtMs })
-        if (samples.length > 0) histories.set(key, { groupOffset, samples })
+        if (samples.length > 0) byPartition.set(key, { groupOffset, samples })
       }
-      if (histories.size > 0) next.set(groupId, histories)
+      if (byPartition.size > 0) next.set(groupId, byPartition)
     }
-    this.#lagHistoriesByGroup = next
+    this.#trendSamplesByGroup = next
   }
 
   /** Selects as many whole groups as fit into one lag request. */

@@ -42,7 +42,7 @@ export class LogEndLookup {
     this.#context = context
   }
 
-  /** Returns the log end offsets of the partitions whose offset to commit may be beyond the log end. Never rejects. */
+  /** The log ends of the partitions whose offset may be beyond the end, except those whose leader does not respond. Never rejects. */
   find(offsets: readonly OffsetToCommit[]): LogEndsByPartition | Promise<LogEndsByPartition> {
     const { registry } = this.#context
     const ends = new Map<PartitionKey, LogEnd>()

@@ -4,6 +4,9 @@
 // The coordinator stamps such an offset with the partition's current epoch. After each election, it compares the offset with the new
 // leader's log: in a background sweep, and at the latest before the offset is fetched or overwritten. If the logs have diverged, it rewinds
 // the offset, and removes the members that read the topic, so that they rejoin and fetch it again.
+//
+// A committed offset has two epochs. `leaderEpoch` is the client's, and is -1 if it sent none. `storedInEpoch` is the coordinator's stamp.
+// `epochOf` gives the stamp if there is one, and otherwise the client's epoch.
 import { forEachConcurrently } from '../../base/async/concurrency.ts'
 import { WakeTimer } from '../../base/async/deadlines.ts'
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
@@ -254,7 +257,7 @@ export class OffsetValidator {
         const report = await this.#lookup.report(stored, epochOf(stored.committed))
         const isUnchanged = this.#stored(groupId, stored)?.committed === stored.committed
         if (report === undefined || !isUnchanged) return RETRY_MS
-        return await this.#apply(groupId, stored, { report, isSweep })
+        return await this.#actOnReport(groupId, stored, { report, isSweep })
       }),
     )
     return delaysMs.reduce((a, b) => Math.min(a, b), NEVER)
@@ -281,7 +284,7 @@ export class OffsetValidator {
    * epoch. The verdict is `unknown` while the leader has no later epoch. An offset without an epoch gets the current one (`stamp`), unless
    * it is above the high watermark (`beyond-end`).
    */
-  async #apply(
+  async #actOnReport(
     groupId: string,
     stored: StoredOffset,
     { report, isSweep }: { readonly report: EpochReport; readonly isSweep: boolean },

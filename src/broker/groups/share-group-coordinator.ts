@@ -1,9 +1,12 @@
-// The group coordinator's requests for share groups, which are the queues. It is protocol-neutral: native-queues.ts and kafka/share
-// translate them. Each queue lives in a *shard*, the memory of one partition of the offsets topic.
+// The group coordinator's requests for share groups, which are the queues. native-queues.ts and kafka/share translate them, and
+// only the heartbeat has a method for each protocol. Each queue lives in a *shard*, the memory of one partition of the offsets topic.
 //
 // The coordinator has the members and options of each queue, and stores the state of each share partition, which says which of its records
 // are finished. The leader of the partition loads that state, and writes its changes. Each load or reset gives it a new *state epoch*, and
 // the coordinator refuses writes with an older one.
+//
+// A shard's `apply` runs an operation at once, and resolves when the group's state is replicated. `applyIfWritable` first throws if the log
+// cannot commit records now. `applyAndConfirm` does that too, and also proves that this broker is still the coordinator.
 
 import type { CoordinatorContext } from '../../core/groups/context.ts'
 import type { Group } from '../../core/groups/group.ts'
@@ -225,6 +228,7 @@ export class ShareGroupCoordinator {
     const resetter = { ...this.#callerOf(groupId, caller), newStateEpoch: shard.newStateEpoch }
     shard.admitGroup(groupId)
     await shard.apply(groupId, (group, ctx) =>
+      // The error code is thrown if the name belongs to a consumer group.
       group.applyToShareGroup('GROUP_ID_NOT_FOUND', ctx, (share) => share.reset(stamped, resetter, ctx)),
     )
   }
@@ -304,6 +308,7 @@ function applyToMember<T>(
 ): Promise<T> {
   if (mayWrite) shard.admitMember(groupId, { memberId, instanceId: null })
   return shard.apply(groupId, (group, ctx) =>
+    // A free name becomes a share group. The error code is thrown if the name belongs to a consumer group.
     group.applyToShareGroup('INCONSISTENT_GROUP_PROTOCOL', ctx, (share) => {
       const outcome = operation(share, ctx)
       shard.scheduleMemberExpiry(share.members.nextExpiryMs(memberId))

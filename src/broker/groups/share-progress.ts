@@ -102,6 +102,7 @@ async function addLiveStatus(
         groupsByLeader.set(leaderId, (groupsByLeader.get(leaderId) ?? new Set<Group>()).add(group))
     }
   let isOverdue = false
+  // Asks one leader about one group after the other. Several calls share `waiting`, which limits the requests in flight to that leader.
   const query = async (leaderId: NodeId, waiting: Group[]): Promise<void> => {
     for (let group = waiting.pop(); group !== undefined; group = waiting.pop()) {
       const request = { groupId: group.groupId }

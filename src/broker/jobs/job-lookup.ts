@@ -61,7 +61,7 @@ export async function lookUpJobs(
   const role = context.registry.require(partitionKey(topicId, partition)).requireLeader()
   // A deposed leader lacks the jobs that its successor has stored, and would report them as unknown. So confirm the leadership first.
   if (offsets.some((offset) => offset >= role.highWatermark)) await context.keys.leadership.confirm(role)
-  // `found` is undefined for a request by offsets. A timer or null has no record to describe.
+  // `found` is undefined for a request by offsets. For one by id, it is the job's offset, or else a timer or null, which have no record.
   const found = id === null ? undefined : await findById(context, role, { key, id, send })
   return await context.inspector.admit(async () => {
     const view = await viewQueue(context, role, request)

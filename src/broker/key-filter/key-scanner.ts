@@ -102,6 +102,7 @@ export class KeyScanner {
       return this.#read(step, step.bytesLeft)
     step.candidates = found.offsets.toReversed()
     step.candidatesEnd = Math.min(found.endOffset, endOffset)
+    // Skip to each candidate and read there, until the step reaches a limit or a read makes no progress.
     for (let reads = 0; ; reads++) {
       const offset = nextCandidate(step)
       page.skipAcrossEpochs(offset, replica.log.epochs)
@@ -178,7 +179,7 @@ export function* eachBatch({ batches }: ReadResult): Generator<Uint8Array> {
       yield part.subarray(at, at + batchSizeOf(part, at))
 }
 
-/** No record between the end of the page and this offset can match. */
+/** No record between the end of the page and this offset can match. It is 0 in a scan without the index, so every batch is opened. */
 function nextCandidate({ candidates, candidatesEnd, page }: ScanStep): Offset {
   while (candidates.length > 0 && candidates.at(-1)! < page.nextOffset) candidates.pop()
   return candidates.at(-1) ?? candidatesEnd

@@ -89,7 +89,7 @@ export class UnerasedLog implements Replica {
     const replica = this.#replica
     const { cpu } = this.log.context
     let opened: ErasableKeys | undefined
-    // Most logs have no pending marker, and their batches are then not opened.
+    // The lookup reads `keys` only if the range has a marker. Otherwise, as in most logs, `opened` stays undefined and nothing is filtered.
     const filter = {
       get keys() {
         opened ??= erasableKeys(result.batches, cpu)

@@ -152,7 +152,10 @@ interface Item extends JobItem {
 /**
  * Decides and appends the items of one append request for one partition. An item is one batch with an id, at most one key and at most one
  * condition. It is a duplicate if the log has its original, which is a record with the same id. Items with the same key (or id, if they
- * have no key) share a scope, and are decided in order.
+ * have no key) share a scope, and are decided in order. Without a key index, all items have one scope.
+ *
+ * `prepare` validates the items and searches the index, which may take a while. `finish` then decides each item and appends the accepted
+ * ones, with no `await` between the two. If the index has changed too much for that, it searches again for the remaining items.
  *
  * The id is checked before the condition, so that a retry finds its original. No result is reported before the record that caused it is
  * committed, because a failover could still lose it (KEY-04). A failed condition also waits until the leadership is confirmed, because the
@@ -198,7 +201,7 @@ class PartitionAppend {
     return this.#jobIds.findTimers(this.#undecided).then(() => this.#searchUndecided())
   }
 
-  /** Decides and appends the items. The append happens before the first `await`, unless the index has changed too much since `prepare`. */
+  /** Resolves to a result for each item. Unless another search is needed, the append happens before the first `await`. */
   async finish(): Promise<readonly ItemResult[]> {
     for (this.#decideSearched(); this.#undecided.length > 0; this.#decideSearched()) {
       if (this.#remainingMs > 0) await this.#searchUndecided()
@@ -452,6 +455,7 @@ class PartitionAppend {
     // Retention and compaction go by this time, so a client's clock cannot remove an item before its retry.
     stampLogAppendTime(batches, Math.max(0, Math.floor(clock.wallMs())), cpu)
     try {
+      // The append has acks=all, and is not pipelined.
       const { baseOffset, endOffset, written } = this.#role.appendValidated(batches, -1, false)
       const counters = this.#context.counters.topic(this.#role.topicId)
       counters.messagesIn += endOffset - baseOffset
@@ -512,6 +516,7 @@ class PartitionAppend {
     })
   }
 
+  /** Reports the items as not stored, and blocks their scopes, so that the undecided items of those are refused too. */
   #refuse(items: readonly Item[], thrown: unknown): void {
     for (const item of items) this.#blocked.set(scopeOf(item), thrown)
     this.#fail(items, 'refused', thrown)

@@ -212,7 +212,8 @@ export class ItemSearch {
 
   /**
    * Completes the search from the tail. Returns false if the caller must `advance` first: the index is behind the log or has withdrawn
-   * entries (a new `revision`), or the tail does not reach back to where the search ended.
+   * entries (a new `revision`), the tail does not reach back to where the search ended, or its newest record with the id is of the
+   * other kind (erasure or write).
    */
   finish(): boolean {
     const { tail, log, revision, isCurrent } = this.#source.index

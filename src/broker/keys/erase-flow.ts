@@ -1,7 +1,8 @@
 // The steps of the `erase-keys` API (ADR 100), in the order in which keys-feature.ts runs them:
 //
 // 1. End the delayed records of the keys, and append a *marker* for each key: a tombstone that erases its earlier records.
-// 2. Cancel the jobs of the keys that queues have delivered.
+// 2. Cancel the jobs of the keys that queues have delivered. After this step, object-storage/backup/journal-erasures.ts notes the erasures
+//    in the object store.
 // 3. Wait until the markers have reached the *observers* (asynchronous replicas) and *standbys* (nodes for disaster recovery).
 // 4. Wait until they are in each standby's *point*, the consistent state to which a recovery goes back.
 //
@@ -217,6 +218,7 @@ export async function whenPointsHaveMarkers(
   return { partitions: response.partitions.map((result) => unconfirmed(result, error)) }
 }
 
+/** Asks a standby to move its point past the erasure. Resolves to what prevents that, or to null if nothing does or it stops running. */
 async function findObstacle(
   context: FeatureContext,
   standbyId: NodeId,
@@ -227,6 +229,7 @@ async function findObstacle(
   while (isRunning(context, standbyId)) {
     const pause = settledWithin(context.environment.clock, [asked], FENCE_CHECK_INTERVAL_MS)
     const obstacle = await Promise.race([asked, pause])
+    // undefined means that only the pause has ended.
     if (obstacle !== undefined) return obstacle
   }
   return null

@@ -189,6 +189,7 @@ export class JobIds {
     const other = this.#overlapping
       .get(name)
       ?.then((result) => (result instanceof VltavaError ? null : result))
+    // Without a concurrent send, a delayed job adds its timer, and any other job gets null.
     const added = other ?? (add && this.#add(name, { key, id: item.id, add, batch: item.batch }))
     return added?.then((result) => toResult(item, result, freeBelow)) ?? null
   }

@@ -1,7 +1,7 @@
 // Ends the timers of a key before its erasure marker is appended, so that whatever they have published lies before the marker.
 // A *timer* is a delayed record that waits in the timer topic. The *marker* is the tombstone that erases the key's earlier records.
 //
-// It takes two rounds if the key has timers. The first only learns how far each partition of the timer topic reaches, and the second
+// It takes at least two rounds if the key has timers. The first only learns how far each partition of the timer topic reaches, and the next
 // ends the timers below that offset. In between, this leader checks that the erasure is no duplicate. So a request that arrives late,
 // after a retry has completed the erasure, cannot end a timer that was written since.
 
@@ -52,6 +52,7 @@ interface Erasure {
 export class TimerErasure {
   readonly #context: KeyContext
   readonly #queries: PeerRequestBatcher<Query, Answer, PartitionIndex>
+  /** Lets concurrent erasures share one request for fresh metadata. It has no peer, items or results, hence the nulls. */
   readonly #metadataReads: PeerRequestBatcher<null, null, null>
 
   constructor(context: KeyContext) {

@@ -122,7 +122,7 @@ export class StoreChecker {
   }
 
   /**
-   * Retries a step up to STEP_ATTEMPTS times. Failures during an outage of the whole store do not count, so that a long pass survives it.
+   * Tries a step up to STEP_ATTEMPTS times. Failures during an outage of the whole store do not count, so that a long pass survives it.
    */
   async retry<T>(step: () => Promise<T>): Promise<T> {
     const { tasks, probe } = this.#context

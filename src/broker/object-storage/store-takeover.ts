@@ -1,5 +1,8 @@
 // Serves `vltava store take-over`. A cluster that seems to be a copy of another may not write to their common prefix in the object store.
 // With this command, an operator first sees what a takeover would mean, and then makes this cluster the owner (ADR 70).
+//
+// *Unknown* objects are in the store, but the metadata does not name them. They may be the former owner's only copy of some records. So a
+// takeover spares them by default, and the metadata's `keepId` then names their list. *Missing* objects are named, but not in the store.
 
 import { forEachConcurrently } from '../../base/async/concurrency.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
@@ -39,7 +42,7 @@ export function addTakeoverHandlers(router: AuthorizingRouter, context: StoreCon
   router.handle(takeOverStore, perRequest(ACTIONS.alterCluster), async ({ body }) => {
     const { ownership, refusal } = await inspect(context)
     // Take over only if that changes something, so that a repeated request has no effect. For the owner, the one possible change is to give
-    // up the unknown objects, which the metadata does not name and which are spared while `keepId` is set.
+    // up the unknown objects that are still spared.
     if (refusal !== null || (body.deletesUnknown && ownershipOf(context.image()).keepId !== null))
       await ownership.takeOver(body.deletesUnknown ? 'delete' : 'keep')
     return { body: {} }
@@ -62,6 +65,7 @@ async function inspect({ stores, probe, freshImage }: StoreContext): Promise<{
   if (stores.own === null || ownership === null) throw new VltavaError('INVALID_CONFIG', probe.problem!)
   await freshImage()
   await probe.requireRightStore(stores.own)
+  // `ownership.inspect` resolves to null if the cluster is refused, and has then stored the reason in `ownership.refusal`.
   const refusal = (await ownership.inspect()) === null ? ownership.refusal!.message : null
   return { store: stores.own, ownership, refusal }
 }
@@ -184,6 +188,7 @@ async function missingOffsets(
     } catch (error) {
       if (!(error instanceof VltavaError && error.code === 'REMOTE_OBJECT_DAMAGED')) throw error
     }
+    // The entry is not in the listing, or is a damaged manifest. Either way its offsets count as missing.
     startOffset = Math.min(startOffset, Math.max(entry.baseOffset ?? 0, range.startOffset))
     endOffset = Math.max(endOffset, entry.endOffset)
   }

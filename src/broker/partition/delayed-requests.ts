@@ -184,7 +184,7 @@ interface ParkedFetch {
   wake(): void
 }
 
-/** A fetch session's subscription to a partition. It is notified of every change, even while no fetch is parked. */
+/** The subscription of a fetch session or a `KeyWatch` to a partition. It is notified of every change, even while no fetch is parked. */
 export interface PartitionWatcher {
   onChange(isHighWatermarkOnly: boolean): void
   onLogStartMoved?(): void

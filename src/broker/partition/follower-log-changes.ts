@@ -63,6 +63,7 @@ export class FollowerLogChanges {
   /**
    * The high watermark to report until the log start has advanced to the leader's; null if it need not advance. The leader cannot
    * check the records below its own log start for divergence, so a higher value could mark wrong records as committed.
+   * `checkLogStart` or `restartAtBatch` freezes it, and `advanceLogStartAfter` releases it once it has deleted those records.
    */
   get frozenHighWatermark(): Offset | null {
     return this.#frozenHighWatermark
@@ -276,8 +277,8 @@ export class FollowerLogChanges {
   }
 
   /**
-   * Runs `truncate`, which removes the records from `offset` on. Before that, it saves the records that a forced recovery has given
-   * up, and those that a standby's point needs.
+   * Runs `truncate`, which removes the records from `offset` on; 0 stands for the whole log. Before that, it saves the records that a
+   * forced recovery has given up, and those that a standby's point needs.
    * @returns false if the role ended before the truncation
    */
   async #discardFrom(offset: Offset, truncate: () => Promise<void>, fields: LogFields): Promise<boolean> {

@@ -146,6 +146,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
       replica.markReplicationProgress()
     }
     logChanges.checkLogStart(highWatermarkBefore)
+    // The usual case: one append, whose end `logEndMoved` or `onWriteFailed` hears of. All other actions take the general path below.
     if (action.kind === 'append' && this.#isPlainAppend(action.batches)) {
       const written = this.#appendToLog(action.batches)
       replica.wakeConsumersIfChanged()
@@ -175,6 +176,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
     this.#pendingAppendEndOffset = null
     this.#failureCount = 0
     this.stateMachine.appended(endOffset)
+    // The result is not needed, because the next fetch reports the flushed offset.
     this.flushed(this.log.flushedOffset)
     this.replica.markReplicationProgress()
     this.replica.wakeConsumersIfChanged()

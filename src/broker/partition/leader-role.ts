@@ -304,6 +304,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     if (update.highWatermarkAdvanced) {
       this.pendingAcks.release(update.highWatermark)
       this.#pendingFlushes?.release(update.highWatermark)
+      // `true` says that only the high watermark has changed, which a follower's session may report a little later.
       this.#host.highWatermarkWaiters.wakeAll(true)
     }
     this.#wakeIfIsrChanged()

@@ -165,6 +165,7 @@ export class LocalLogs {
         remoteRange: rangeInPlace(image.remoteLog),
         settings: this.settingsOf(topic).logSettings,
         observer: {
+          // This is the way from an append to replication: `logEndMoved` tells the role, and wakes the followers' fetches.
           onLogEndAdvanced: (endOffset) => partition?.logEndMoved(endOffset),
           onFlushed: (flushedOffset) => partition?.flushed(flushedOffset),
           onLogStartAdvanced: (startOffset) => partition?.logStartMoved(startOffset),
@@ -210,7 +211,10 @@ export class LocalLogs {
     return partition.end()
   }
 
-  /** `topic` is null if the topic was deleted; otherwise the partition was reassigned to other brokers. */
+  /**
+   * Deletes a log, or sets it aside if it is from before a forced recovery or may have committed records that the new replicas lack.
+   * `topic` is null if the topic was deleted; otherwise this broker no longer hosts the partition.
+   */
   async delete(key: PartitionKey, topic: TopicImage | null): Promise<void> {
     const { directory, environment, conflicts } = this.#context
     const target = partitionOfKey(key)

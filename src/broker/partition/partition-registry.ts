@@ -79,7 +79,7 @@ export class PartitionRegistry {
   readonly #imagePublisher: ImagePublisher
   readonly #hostedPartitions = new Map<PartitionKey, Partition>()
   readonly #hostedKeys = new PartitionMap<PartitionKey>()
-  /** Assigned partitions that are not yet open as leader or follower, with the produce requests that wait for them. */
+  /** Assigned partitions that are not yet open as leader or follower, with the requests that wait for them; null until one waits. */
   readonly #pendingPartitions = new Map<PartitionKey, ThresholdWaiters | null>()
   /** Assigned partitions whose latest metadata change is not applied yet. */
   readonly #outdatedPartitions = new Set<PartitionKey>()
@@ -120,7 +120,7 @@ export class PartitionRegistry {
     })
   }
 
-  /** The image that clients see. Partitions with disk I/O in progress may not have their roles from it yet. */
+  /** The published image, which clients see. Partitions with disk I/O in progress may not have their roles from it yet. */
   get appliedImage(): ClusterImage {
     return this.#imagePublisher.publishedImage
   }
@@ -260,6 +260,7 @@ export class PartitionRegistry {
       const done = this.#scheduleReconcile(key)
       if (isAwaited) awaited.push(done)
     }
+    // Once the controller knows which logs crash recovery has truncated, a `cleanup` task clears the flag of each.
     if (this.#areTruncationsReported)
       for (const key of [...this.#truncatedLogs]) {
         if (this.find(key)?.log.health.wasTruncatedByRecovery)
@@ -352,7 +353,11 @@ export class PartitionRegistry {
     return done
   }
 
-  /** The next step that brings the partition closer to the target image; null if there is none. */
+  /**
+   * The next step that brings the partition closer to the target image; null if there is none.
+   * - Not assigned here: end its role, and then delete its log if it is in `#partitionsToDelete`.
+   * - Assigned: open or create its log unless that is offline, then apply the assignment, then clear a reported truncation flag.
+   */
   #nextReconcileTask(key: PartitionKey): ReconcileTask | null {
     const task = (kind: ReconcileTaskKind, work: () => Promise<void>): ReconcileTask => ({
       kind,
@@ -378,7 +383,9 @@ export class PartitionRegistry {
       : null
   }
 
-  /** If the work fails for lack of space or file descriptors, only its partition waits and retries. A restart would not help. */
+  /**
+   * If the work fails for lack of space, file descriptors or permissions, only its partition waits and retries. A restart would not help.
+   */
   async #runOrScheduleRetry(key: PartitionKey, work: () => Promise<void>): Promise<boolean> {
     const { clock, log } = this.#context.environment
     try {

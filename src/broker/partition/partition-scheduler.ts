@@ -143,6 +143,7 @@ export class PartitionScheduler {
     }
   }
 
+  /** `kind` names the limit in `TASKS_IN_FLIGHT_MAX` that the task counts toward; null for a role change, which has none. */
   #run(job: PartitionReconcileJob, task: ReconcileTask, kind: QueuedTaskKind | null): void {
     this.#dequeue(job)
     if (kind !== null) this.#queues[kind].inFlightTaskCount++

@@ -235,7 +235,10 @@ export class Partition implements TopicPartition, RoleHost {
     return `Broker ${nodeId} reaches no active controller, and ${others.join(' or ')} may lead the partition by now. If this lasts, check "vltava cluster health".`
   }
 
-  /** The log calls this when new records can be read, and `flushed` after each fsync. */
+  /**
+   * The log calls this when new records can be read, and `flushed` after each fsync. local-logs.ts wires both up as the log's `observer`.
+   * The woken `logEndWaiters` are the followers' fetches, which take the records from here.
+   */
   logEndMoved(endOffset: Offset): void {
     this.#role?.logEndMoved(endOffset)
     this.logEndWaiters.wakeAll()
@@ -245,6 +248,7 @@ export class Partition implements TopicPartition, RoleHost {
   flushed(flushedOffset: Offset): void {
     if (this.#role?.kind === 'leader') this.#role.flushed(flushedOffset)
     else if (this.#role?.kind === 'follower') {
+      // null means that there is no offset to report at once. The next fetch then reports the follower's state.
       const countedOffset = this.#role.flushed(flushedOffset)
       if (countedOffset !== null) this.#fetcher?.reportFlush(this.key, countedOffset)
       else this.#fetcher?.markChanged(this)
@@ -273,7 +277,11 @@ export class Partition implements TopicPartition, RoleHost {
     this.#fetcher?.markChanged(this)
   }
 
-  /** Switches to the role that the metadata assigns. Calls must not overlap; the registry awaits each. */
+  /**
+   * Switches to the role that the metadata assigns. Calls must not overlap; the registry awaits each. The replica stays without a role if
+   * there is no leader, or if it is elected but must first load its log from the object store. After that load, `onPrepared` makes the
+   * registry call this again.
+   */
   async update(target: PartitionTargetState): Promise<void> {
     if (this.#isClosed) return
     const { image } = target

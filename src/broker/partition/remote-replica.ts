@@ -23,7 +23,7 @@ export interface RemoteTargetState {
   readonly remoteLog: RemoteLog
   /** Reads leader epochs, producer state and batches from the partition's objects. */
   readonly history: () => PartitionHistory
-  /** Requests another `Partition.update`, because the log is now ready to lead. */
+  /** Makes PartitionRegistry call `Partition.update` again, because the log is now ready to lead. */
   readonly onPrepared: () => void
 }
 
@@ -288,6 +288,7 @@ class RemoteAlignment {
     if (restarts) await log.deleteRecordsBefore(fromOffset)
   }
 
+  /** Retries `work` in the background until it succeeds or the role ends. Does nothing if a task of this name is running. */
   #startTask(name: TaskName, work: () => Promise<void>, onDone?: () => void): void {
     if (this.#tasks.isStopped || this.#runningTasks.has(name)) return
     const log = this.#log

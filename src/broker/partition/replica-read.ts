@@ -273,8 +273,8 @@ export interface LeaderLiveness {
 
 /**
  * Serves committed records to the consumers near a follower (KIP-392), up to the follower's own high watermark. It must refuse reads
- * whenever its log may differ from the committed one: until the current leader has confirmed that this log is a prefix of its own, and
- * during a truncation. A rejected consumer falls back to the leader.
+ * whenever its log may differ from the committed one, as before the current leader has confirmed that this log is a prefix of its own.
+ * `unavailableError` has all the cases. A rejected consumer falls back to the leader.
  */
 export class ReadableFollower implements ReadableReplica {
   readonly log: PartitionLog

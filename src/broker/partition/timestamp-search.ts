@@ -25,6 +25,8 @@ type Search = RemoteSearch & { readonly timestampMs: number }
 /** The first record at or after the time. It passes over erased records if the replica hides them. */
 export async function findTimestamp(replica: Replica, search: Search): Promise<TimestampAndOffset | null> {
   let found = await findStoredTimestamp(replica, search)
+  // The log's search also finds erased records. If the match is one, search again from the next unerased match, or from where one read of
+  // unerased records has ended.
   while (found !== null && replica.hidesErasedFrom?.(found.offset) === true) {
     const startOffset = await firstUnerasedMatch(replica, search.timestampMs, found.offset).catch(
       overtakenIfDeleted(replica, found.offset),
@@ -68,6 +70,7 @@ function overtakenIfDeleted({ log }: Replica, offset: Offset): (thrown: unknown)
   }
 }
 
+/** The first stored record at or after the time, whether or not it is erased. */
 async function findStoredTimestamp(replica: Replica, search: Search): Promise<TimestampAndOffset | null> {
   const { log } = replica
   for (let attempt = 0; attempt < SEARCH_ATTEMPTS_MAX; attempt++) {
@@ -115,6 +118,7 @@ async function findCommittedTimestamp(replica: Replica, search: Search): Promise
   for (let startOffset = 0; startOffset < endOffset; ) {
     const found = await findTimestamp(replica, { ...search, startOffset })
     if (found === null) break
+    // `runEndOffset` is where the hidden offsets that begin at the match end. It equals the match if that is visible.
     const { runEndOffset } = await scanHiddenOffsets(withoutOpenTransactions(replica), {
       ...scan,
       fromOffset: found.offset,

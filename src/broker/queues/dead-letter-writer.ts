@@ -121,7 +121,10 @@ export class DeadLetterWriter {
     return range.lastOffset
   }
 
-  /** Resolves to at least one of the consecutive records from the offset on; null stands for one that the log has lost. */
+  /**
+   * Resolves to at least one of the consecutive records from the offset on. null stands for one that the log has lost, which still gets a
+   * letter, and `ERASED` for one that gets none.
+   */
   async #read(offset: Offset, maxRecords: number): Promise<readonly (RecordView | typeof ERASED | null)[]> {
     const { environment, role } = this.#context
     while (!this.#tasks.isStopped) {

@@ -40,7 +40,7 @@ export class FetchTurns {
   /** The members that have free slots, and are between two fetches. Kept only under a limit. */
   readonly #expected = new Map<MemberDemand, { readonly slotCount: number; readonly untilMs: number }>()
   readonly #notificationTimer: WakeTimer
-  /** The watching fetches that have completed, and whose members are expected to acquire. */
+  /** The number of watching fetches that have completed, and whose members are expected to acquire. */
   #notifiedCount = 0
 
   constructor(clock: Clock, deliverableCount: () => number) {

@@ -70,6 +70,7 @@ export class JobErrorEraser {
     return this.#removals.get(role)?.find((endMs) => endMs >= sinceMs) ?? 0
   }
 
+  /** Runs a pass for each partition that needs one, and returns the delay until the next call. */
   async #checkAll(run: TaskRun): Promise<number> {
     const unchecked = this.#findUnchecked()
     const queuesByTopic = new Map<string, Promise<readonly string[]>>()

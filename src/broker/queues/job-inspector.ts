@@ -206,6 +206,8 @@ export async function scanJobRecords(
   }
   let offset = advanceTo(replica.log.logStartOffset)
   let spentBytes = 0
+  // Each round reads from `offset`, the next wanted one. It walks the batches of that read and their records, and keeps the wanted records.
+  // `advanceTo` skips the gaps between the ranges.
   while (index < ranges.length && spentBytes < SCAN_MAX_BYTES) {
     if (replica.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
     const isAlone =

@@ -1,7 +1,7 @@
 // One member of one queue (share group) at this broker: its parked fetches, and the share partitions in which it may hold locks.
 //
 // When a session ends, its locks end in one of two ways. With `release`, as after a lost connection, each delivery counts as an attempt.
-// With `return`, as after an orderly close, it does not.
+// With `return`, as after an orderly close, it does not. Only a session that is replaced by a new one of its member can pass its locks on.
 //
 // A lock is a member's exclusive right to a job. It lasts until the member acknowledges the job, its session ends or the lock expires.
 // A *host* is the object that serves one share partition at its leader.

@@ -182,6 +182,7 @@ async function handleShareFetch(
   if (!session.window.onResponse(requestNumber)) return first
   let left = limitsAfter(first, { maxRecords: windowRecords, maxBytes })
   if (left === null) return first
+  // One push: repeats the fetch within what is `left` of the window. Resolves to null if there is nothing to send.
   const fetchMore = async (waitMs: number, pending: PendingResponse): Promise<Response | null> => {
     const repeated = {
       ...request,

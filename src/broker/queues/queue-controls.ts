@@ -99,8 +99,8 @@ export class QueueControls {
   }
 
   /**
-   * Requests a write, now or by a timer, if a report about permits is due or the metadata and the core disagree about the pause. Call it
-   * after every change of the share partition.
+   * Requests a write, now or by a timer, if a report about permits is due or the metadata and the core disagree about the pause. It ends
+   * the share partition if its permits have expired. Call it after every change of the share partition.
    */
   update(): void {
     const { end } = this.#context
@@ -161,7 +161,7 @@ export class QueueControls {
   /**
    * Requests permits for the free slots of a fetch. Call it for each of the fetch's partitions in order, before the fetch is parked.
    * @param slotCount the slots that the earlier partitions of the fetch cannot fill
-   * @returns the slots that are left for the later partitions
+   * @returns the slots that are left for the later partitions: 0 or less if this one fills them all, Infinity if a limit is reached
    */
   onSlotsOffered(slotCount: number): number {
     if (this.#permits === null) return slotCount

@@ -1,5 +1,7 @@
 // One share fetch, in either protocol: a member's request for jobs from several share partitions, its targets. It completes with the first
-// records that it can acquire, or with the first error, and is parked until then.
+// records that it can acquire, or with the first error, and is parked until then. `tryComplete` decides that; a parked fetch is called
+// again by its hosts' `FetchTurns.serve`. After `maxWaitMs` it is *expired*, and waits on only while a target is being prepared, up to the
+// limit in `#onTimeout`.
 //
 // A partition delivers only after the coordinator has confirmed a recent write of its state, which is the partition's lease. Under a
 // concurrency or rate limit it also needs permits from the coordinator, which it requests according to the members' free slots. A slot is a
@@ -126,6 +128,7 @@ export class ShareFetch implements ParkedShareFetch {
   readonly isPush: boolean
   /** Whether this fetch leaves alone the records of which other members have been notified. */
   readonly yieldsToNotified: boolean
+  /** The member's free slots that this fetch stands for, in the demand for permits. */
   slotCount: number
   /** Whether `maxWaitMs` has passed. The fetch may still wait for a preparation: a load, a lease, permits or a read. */
   isExpired: boolean
@@ -277,7 +280,10 @@ export class ShareFetch implements ParkedShareFetch {
     )
   }
 
-  /** Tells the limited targets of the member's free slots, in place of those left by its last response. Calls `addTo` for each target. */
+  /**
+   * Tells the targets with a limit of the member's free slots, in place of those left by its last response. Calls `addTo` for every target,
+   * to register the slots there: as a parked fetch in `start`, or as an expected member in `#expectMember`.
+   */
   #offerSlots(slotCount: number, addTo: (host: SharePartitionHost) => void): void {
     const { targets, demand } = this.#options
     let leftCount = slotCount
@@ -403,6 +409,7 @@ export class ShareFetch implements ParkedShareFetch {
     reservation.resize(heldBytes)
   }
 
+  /** If the queue stores its deliveries, makes the response wait for the write of the result that was just added. */
   #persistLastResult({ host, request }: FetchTarget, lockId: number): void {
     const index = this.#results.length - 1
     const write = host.persistDelivery(lockId)?.then((error) => {
@@ -431,6 +438,10 @@ export class ShareFetch implements ParkedShareFetch {
     this.#timer = this.#clock.setTimer(delayMs, () => this.#onTimeout())
   }
 
+  /**
+   * Expires the fetch. If a target is still being prepared, the fetch waits until `PREPARATION_WAIT_MS` after its arrival, or for
+   * `extraWaitMs` beyond `maxWaitMs` if records are there. Then it fails the targets that the coordinator has not confirmed.
+   */
   #onTimeout(): void {
     const { request } = this.#options
     this.isExpired = true

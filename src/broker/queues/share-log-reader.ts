@@ -103,6 +103,10 @@ export class ShareLogReader {
     return null
   }
 
+  /**
+   * Ends in one of three ways, and calls `onRead` after each: the batches are cached, the error is kept for the next `batchAt`, or the
+   * records are only readable later, so that `onRead` follows after a pause.
+   */
   #awaitFileRead(read: Promise<UnerasedRead>, offset: Offset, isolation: IsolationLevel): void {
     const { tasks } = this.#context
     const budget = this.#budget

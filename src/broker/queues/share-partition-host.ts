@@ -337,6 +337,7 @@ export class SharePartitionHost implements PartitionWatcher {
         throw error
       }
     }
+    // Defined only under order by key. There an acquisition reads keys ahead, up to a limit that `#accountMemory` sets.
     const keyCount = core.order?.size
     if (keyCount !== undefined) this.#accountMemory(core)
     const acquired = core.acquire(request, {
@@ -435,6 +436,7 @@ export class SharePartitionHost implements PartitionWatcher {
     }
   }
 
+  /** Schedules `#applyEffects`. As a watcher of the partition, the host also gets this call when the high watermark moves. */
   onChange(): void {
     this.#afterChange.schedule()
   }

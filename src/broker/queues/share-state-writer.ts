@@ -4,6 +4,11 @@
 // Handing out records writes nothing, so a deposed leader would not notice its successor, and could deliver records that are accepted
 // there. Therefore a confirmed write is also a lease: records go out only shortly after one, and a new leader confirms no acknowledgement
 // until the last lease of its predecessor has run out.
+//
+// The ways to ask for a write, with the method that also waits for it:
+// - Only if there are changes: `storeChanges`, `whenStored`.
+// - Even without changes: `requestWrite`, `confirm`.
+// - Not urgently, so that it can share a request with others: `joinWrite`, `whenStoredLater`.
 
 import { CoalescedTask } from '../../base/async/microtask.ts'
 import { type Deferred, deferred } from '../../base/async/promises.ts'
@@ -37,6 +42,7 @@ const PATCHED_BYTES_PER_MS = 10_000
 
 interface Waiters {
   readonly sinceMs: number
+  /** Whether the coordinator may hold the write briefly. One `requestWrite` makes it false. */
   mayWait: boolean
   readonly result: Deferred<VltavaError | null>
 }

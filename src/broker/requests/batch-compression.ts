@@ -198,7 +198,7 @@ export class BatchRecompressor {
 
   /**
    * Validates batches for the leader, and returns what it should append.
-   * @throws VltavaError as `LeaderRole.validate`; MESSAGE_TOO_LARGE if a converted batch is, and SERVER_BUSY.
+   * @throws VltavaError as `LeaderRole.validate`; MESSAGE_TOO_LARGE if a converted batch is or there are too many, and SERVER_BUSY.
    */
   recompress(
     role: LeaderRole,

@@ -1,6 +1,6 @@
-// How clients learn where the leaders are. `describeCluster` builds the response to a metadata request of the native protocol, and
-// `ClientAddresses` fits its URLs to the client's listener. The other classes keep clients from staying with a former leader: they notify
-// them, refuse or delay a response with outdated leaders, or disconnect them.
+// How clients learn where the leaders are. `describeCluster` builds the response to a metadata request of the native protocol,
+// `metadataPolicy` removes what the client may not see, and `ClientAddresses` fits its URLs to the client's listener. The other classes
+// keep clients from staying with a former leader: they notify them, refuse or delay a response with outdated leaders, or disconnect them.
 
 import type { Clock } from '../../base/clock.ts'
 import {
@@ -450,7 +450,7 @@ export class FailoverMetadataDelay {
  */
 export class StalledClients {
   readonly #context: BrokerContext
-  /** The fewest duties that this broker has had during the stall; null without a stall. */
+  /** The fewest duties (see `#countDuties`) that this broker has had during the stall; null without a stall. A new low disconnects. */
   #dutiesMin: number | null = null
 
   constructor(context: BrokerContext) {

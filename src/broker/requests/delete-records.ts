@@ -114,6 +114,7 @@ export class DeleteRecordsHandler {
     return this.#features.commitLogStart?.(partition, beforeOffset) ?? null
   }
 
+  /** Waits briefly for the transactions below the offset to end. It never fails; `deletionOffset` checks the result. */
   async #waitForMarkers(
     role: LeaderRole,
     waiters: ParkedFetches,
@@ -143,6 +144,7 @@ export class DeleteRecordsHandler {
     })
   }
 
+  /** Resolves once the in-sync followers have deleted the records too. */
   #whenDeleted(role: LeaderRole, offset: Offset, deadlineMs: number): Promise<void> {
     const clock = this.#clock
     return new Promise((resolve, reject) => {

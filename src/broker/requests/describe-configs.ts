@@ -97,6 +97,7 @@ export function topicConfigEntries(
     const defaultSource = inherited?.value === defaultValue ? inherited.source : 'default'
     const isDefault = value === undefined
     if (isDefault && row.isHidden) return []
+    // A config that is neither stored nor inherited has its `valueIfMissing`, which may differ from today's default.
     const isMissing = !storedOverrides.has(setting) && !defaultValues.has(setting)
     return {
       name: setting,

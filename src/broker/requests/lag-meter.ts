@@ -42,6 +42,7 @@ interface LagMeasurement {
   readonly key: PartitionKey
   readonly role: LeaderRole
   readonly bounds: ReplicaBounds
+  /** Whether the consumer's offset is only in the object store. */
   readonly waitsForStore: boolean
   /** Moves on to the first record once the hidden offsets are known. */
   offset: Offset

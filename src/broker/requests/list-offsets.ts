@@ -167,7 +167,11 @@ export class ListOffsetsHandler {
     })
   }
 
-  /** Looks up the offset of the spec. If the request has a *shift*, it then moves by a number of records, which takes a walk. */
+  /**
+   * Looks up the offset of the spec. If the request has a *shift*, it then moves by a number of records, which takes a walk. A null
+   * `offset` means that no record matches the timestamp. `counted` reports the walk if the request names a shift, or if the walk hit its
+   * limit, so that `offset` is only an estimate.
+   */
   async #handlePartition(
     request: PartitionRequest,
     { isolation, partitions }: Request,
@@ -247,6 +251,7 @@ async function lookUpOffset(
   timeoutMs?: number,
 ): Promise<TimestampAndOffset | null> {
   const { log, stateMachine } = role
+  // These four need no high watermark.
   if (spec.type === 'earliest') return { offset: log.logStartOffset, timestampMs: -1 }
   if (spec.type === 'earliest-local') return { offset: log.localLogStartOffset, timestampMs: -1 }
   if (spec.type === 'latest-tiered')

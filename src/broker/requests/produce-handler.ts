@@ -3,12 +3,13 @@
 //
 // 1. This file finds the partition (partition/partition-registry.ts) and its leader (partition/partition.ts). Before its append, a
 //    partition may have to wait for its log to be created, for the metadata of the client's leader epoch, for the verification of its
-//    transaction, and for a turn to decompress (batch-compression.ts). The methods from `#appendOnceHosted` to `#append` are those steps.
+//    transaction, and for a turn to decompress (batch-compression.ts). The methods from `#appendWhenHosted` to `#append` are those steps.
 //    Usually none of them waits, and the whole request is appended synchronously.
-// 2. partition/leader-role.ts validates the batch, and appends it to the log. An `AppendedPartition` then waits for the commit
-//    (partition/delayed-requests.ts).
-// 3. The log tells partition/partition.ts that the batch can be read, for a small batch while its write is still in flight. That wakes the
-//    followers' fetches, and fetch/fetch-handler.ts and fetch/follower-fetch.ts send them the batch.
+// 2. partition/leader-role.ts validates the batch, and appends it to the log. The top of io/storage/partition-log/partition-log.ts has its
+//    way to the disk. An `AppendedPartition` then waits for the commit (partition/delayed-requests.ts).
+// 3. The log's `observer.onLogEndAdvanced`, which partition/local-logs.ts wires to `Partition.logEndMoved`, reports that the batch can be
+//    read, for a small batch while its write is still in flight. That wakes the followers' fetches, and fetch/fetch-handler.ts and
+//    fetch/follower-fetch.ts send them the batch.
 // 4. On each follower, following/replica-fetcher.ts gives the response to partition/follower-role.ts, which appends it. The next fetch
 //    reports the fsync. If the fsync ends after that fetch has left, a notification reports it.
 // 5. fetch/follower-fetch.ts passes that report to partition/leader-role.ts, which also learns of the leader's own fsync. Once all in-sync
@@ -211,19 +212,19 @@ class ProduceOperation {
     this.#responses = new Array(appends.length)
     this.#pendingCount = appends.length
     this.#context.environment.listenerCapacity?.memoryPool?.hold(this.#objectsBytes)
-    for (let index = 0; index < appends.length; index++) this.#appendOnceHosted(appends[index]!, index)
+    for (let index = 0; index < appends.length; index++) this.#appendWhenHosted(appends[index]!, index)
     return this.#result.promise
   }
 
-  #appendOnceHosted(target: PartitionAppend, index: number): void {
+  #appendWhenHosted(target: PartitionAppend, index: number): void {
     const { registry } = this.#context
     const key = registry.keyOf(target.topicId, target.partition)
     const logCreated = registry.whenLogCreated(key, this.#timeoutMs)
-    if (logCreated === null) this.#appendOnceEpochKnown(key, target, index)
-    else logCreated.then(this.#appendOnceEpochKnown.bind(this, key, target, index)).catch(this.#result.reject)
+    if (logCreated === null) this.#appendWhenEpochKnown(key, target, index)
+    else logCreated.then(this.#appendWhenEpochKnown.bind(this, key, target, index)).catch(this.#result.reject)
   }
 
-  #appendOnceEpochKnown(key: PartitionKey, target: PartitionAppend, index: number): void {
+  #appendWhenEpochKnown(key: PartitionKey, target: PartitionAppend, index: number): void {
     let partition: Partition
     try {
       partition = this.#context.registry.require(key)
@@ -236,15 +237,15 @@ class ProduceOperation {
     const append = { target, index, partition, counters, transaction: null }
     const waitMs = Math.min(this.#timeoutMs, LEADER_EPOCH_WAIT_MAX_MS)
     const epochKnown = partition.whenEpochKnown(target.currentLeaderEpoch, waitMs)
-    if (epochKnown === null) this.#appendOnceVerified(append)
-    else epochKnown.then(this.#appendOnceVerified.bind(this, append)).catch(this.#result.reject)
+    if (epochKnown === null) this.#appendWhenVerified(append)
+    else epochKnown.then(this.#appendWhenVerified.bind(this, append)).catch(this.#result.reject)
   }
 
   /**
    * A transaction may write to a partition only after its coordinator has confirmed that. All batches of the transaction wait for the
    * same confirmation, so they resume in order (TX-03).
    */
-  #appendOnceVerified(append: HostedAppend): void {
+  #appendWhenVerified(append: HostedAppend): void {
     const { batches } = append.target
     if (!isTransactionalAppend(batches)) {
       this.#appendInTurn(append)
@@ -364,8 +365,12 @@ class ProduceOperation {
     this.#awaitAcks(new AppendedPartition(this, index, role, appended, counters), appended.written)
   }
 
+  /**
+   * The outcome of the write reaches the partition as `onWriteSucceeded` or `onWriteFailed`. With acks=all it also waits for its commit.
+   */
   #awaitAcks(partition: AppendedPartition, written: Promise<void>): void {
     const notified = this.#writes.watch(written, partition)
+    // Partitions that share a write get the same promise, which needs only one handler.
     if (notified !== this.#lastWriteNotified) notified.catch(this.#result.reject)
     this.#lastWriteNotified = notified
     if (this.acks !== -1) return
@@ -626,6 +631,7 @@ async function requireSameRecords(
   const stored = new RecordCursor(storedBatch, decompressRecords(storedBatch, cpu))
   const sent = new RecordCursor(batch, decompressRecords(batch, cpu))
   let index = -1
+  // Compaction may have removed stored records, so `sent` is moved on to the position of each one that is left.
   while (stored.next()) {
     while (index < stored.offset - baseOffset && sent.next()) index++
     if (!isSameRecord(stored, sent, cpu))

@@ -54,7 +54,7 @@ export class PointKeeper {
   /** The latest attempt to advance the point. Attempts are numbered from 1. */
   #attempt = { number: 0, startedAtMs: Number.NEGATIVE_INFINITY }
   #storedAttempt = 0
-  /** Selects the broker that is asked for cuts. A broker can run, and yet take no connections. */
+  /** The requests for a cut that got no response. Each moves on to the next broker, because one can run and yet take no connections. */
   #unansweredCount = 0
 
   constructor(context: FeatureContext) {
@@ -182,6 +182,7 @@ export class PointKeeper {
           if (NO_RESPONSE_ERRORS.has(error.code)) this.#unansweredCount++
           throw obstacle(`Broker ${brokerId} gave no cut: ${error.message}`)
         })
+      // A null `delayMs` means that the cut is not ready. The same `cutId` asks for it again.
       if (body.delayMs !== null) return { cut: body, delayMs: body.delayMs }
       this.#obstacle = `Broker ${brokerId} is still taking a cut.`
     }

@@ -52,6 +52,8 @@ export async function applyJobTimerUpdates(
   const shortageFor = writer.admission(log.index)
   const changes: { readonly timer: Timer; readonly timestampMs: number }[] = []
   let payloadEnd = 0
+  // Each operation starts from the `existing` job, and applies its cancellation and then its addition. With neither it is a lookup. `timer`
+  // is the outcome, which is written only if it differs.
   const results = operations.map(({ add, cancel }, i) => {
     const found = read.get(entries[i]?.offset ?? -1)
     // A timer without `job` is not a delayed job, but an ordinary timer or a schedule with the same id.

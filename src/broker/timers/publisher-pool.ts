@@ -4,6 +4,9 @@
 //
 // No id needs to be fenced for safety: a transaction writes to its targets only after its tombstones in the timer topic are replicated. A
 // deposed leader never gets that far.
+//
+// A publisher is initializing, idle or taken. `reset` initializes it, after which it is idle, and `take` hands it out. `release` makes it
+// idle again, as does a prompt `commit`; a slow or failed transaction leads back to `reset`.
 
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { Backoff } from '../../base/pacing.ts'

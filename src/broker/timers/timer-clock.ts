@@ -6,6 +6,11 @@
 //
 // The clock is in doubt without a recent reading, and while `clockCheck`, which retention uses too, distrusts the wall clock. `timeSkipsOf`
 // returns something only in a test cluster, which can skip time.
+//
+// The three times differ in their direction and their fallback:
+// - `nowMs`, by which timers become due, is a lower bound. It is null while the clock is in doubt.
+// - `delayStartMs`, from which a delay counts, is an upper bound. It is null only before the first reading.
+// - `scheduleStartMs` is the same, but null without a recent reading.
 
 import { timeSkipsOf } from '../../base/clock.ts'
 import { type Backoff, backoffDelayMs } from '../../base/pacing.ts'

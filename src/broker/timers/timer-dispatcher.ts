@@ -52,7 +52,7 @@ interface TroubledTarget {
   readonly backoff: TargetBackoff
   /** The topic's metadata when its first timer was blocked. A change may have removed the cause. */
   topic: TopicImage | undefined
-  /** The publisher of its last failed transaction. Another try before that has ended would get the next one stuck too. */
+  /** The publisher of its last failed round, if it was alone in it. Another try before that has ended would get the next one stuck too. */
   stuckPublisher: number | null
 }
 
@@ -66,6 +66,7 @@ export class TimerDispatcher {
   /** The targets that a round is reading or writing. */
   readonly #busy = new Set<TopicId>()
   readonly #inFlight = { rounds: 0, suspectRounds: 0 }
+  /** No wake-up comes before this monotonic time, which spaces the rounds. */
   #notBeforeMs = 0
   #stalledSinceMs: number | null = null
 
@@ -196,6 +197,10 @@ export class TimerDispatcher {
     })
   }
 
+  /**
+   * Runs one round and gives its publisher back: released if no transaction began, committed if every write succeeded, and otherwise reset,
+   * which aborts. Until its writes have ended, the round's targets are busy.
+   */
   async #runRound(
     publisher: Publisher,
     topicIds: readonly TopicId[],
@@ -376,6 +381,7 @@ export class TimerDispatcher {
     }
   }
 
+  /** Blocks the timers of a failed write. `ownPublisher` is the round's publisher if its transaction had only this target; else null. */
   #onWritten({ topicId, partition, timers, error }: WriteResult, ownPublisher: number | null): void {
     if (error === null) return
     const name = this.#context.newestImage().topics.get(topicId)?.name ?? topicId

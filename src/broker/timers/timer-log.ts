@@ -116,7 +116,7 @@ export class TimerLog {
     }
   }
 
-  /** Appends one batch in the stored form. */
+  /** Appends one batch in the stored form, and adds it to the index. `version` is the transaction version. */
   append(batch: Uint8Array, acks: -1 | 0 | 1, isPipelined: boolean, version?: 1 | 2): LeaderAppendResult {
     if (this.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER', undefined, { definite: true })
     const appended = this.role.appendValidated(batch, acks, isPipelined, version)

@@ -72,6 +72,7 @@ export class TimerUpkeep {
       await this.#rewriteBatch(index.scatteredBatches.shift()!)
       hasWorked = true
     }
+    // After work, the next step follows in 1 ms. Only `IDLE_MS` counts as idle, and so lets `wake` end the pause.
     if (hasWorked) return 1
     await this.#keepClockTrusted()
     const hasChanged = topics !== this.#context.newestImage().topics || this.#sweep.isDue
@@ -180,6 +181,7 @@ class ScheduleSweep {
     return this.#after !== null
   }
 
+  /** Resolves to the last schedule of the page, or to null at the end of the pass. */
   async #sweepPage(): Promise<TimerPosition | null> {
     const { environment, newestImage } = this.#context
     const { cpu } = environment

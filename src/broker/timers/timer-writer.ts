@@ -81,6 +81,7 @@ export class TimerWriter {
     this.#waits.wake()
   }
 
+  /** Appends at once if no batch is waiting and this one needs no wait. Otherwise the batch joins the line for `#appendLater`. */
   append(produced: ConverterAppend): LeaderAppendResult | Promise<LeaderAppendResult> {
     const { environment, timerClock, image, newestImage } = this.#context
     // The stamp has a metadata offset at which the sender's user existed, so that its schedules end when that user is deleted. Take it on
@@ -106,6 +107,7 @@ export class TimerWriter {
     return result
   }
 
+  /** Waits in turn for the index, the time and an unknown target, each up to its limit, and then appends the batch or refuses it. */
   async #appendLater(append: TimerAppend, arrivedAtMs: number): Promise<LeaderAppendResult> {
     const { environment, timerClock, registry } = this.#context
     await this.#waitUntil(() => this.#log !== null, arrivedAtMs + LOAD_WAIT_MAX_MS)

@@ -103,6 +103,7 @@ export function addTransactionAdminHandlers(
       )
       return { body: { transactionalIds: merge(visible, () => null) } }
     }),
+    // A request that names state partitions comes from another broker's `identifyInCluster`, and is for this coordinator alone.
     async ({ body: { transactions: wanted, statePartitions } }) => ({
       body:
         statePartitions === null

@@ -102,6 +102,7 @@ export async function abortHangingTransaction(
     throw new VltavaError('INVALID_TXN_STATE', detail)
   }
   const marker = { producerId, producerEpoch, commit: false, coordinatorEpoch: OPERATOR_COORDINATOR_EPOCH }
+  // The last argument is the transaction version.
   await context.markers.write({ topicId, partition }, marker, 1)
   context.environment.log.warn('hanging-transaction-aborted', { topicId, partition, producerId, firstOffset })
   return true

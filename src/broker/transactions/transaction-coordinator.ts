@@ -229,6 +229,7 @@ export class TransactionCoordinator {
     for (const shard of this.#shards.active()) yield* shard.openTransactions
   }
 
+  /** Runs the operation on the id's shard. A shard whose epoch is below `minCoordinatorEpoch` has been deposed, and refuses. */
   async #apply(operation: TransactionOperation, minCoordinatorEpoch = 0): Promise<TransactionMetadata> {
     const holdUntilMs = this.#waitDeadlineMs()
     await this.#shards.waitWhileLoading(operation.transactionalId, REQUEST_WAIT_MAX_MS)

@@ -269,6 +269,7 @@ export class TransactionShard {
     )
   }
 
+  /** Aborts each open transaction that has timed out. For one that is due without having timed out, it notes the elapsed time. */
   #checkTimeouts(): void {
     const { environment, counts } = this.#context
     if (this.#loader.hasEnded) return

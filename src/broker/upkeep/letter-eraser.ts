@@ -8,6 +8,9 @@
 //
 // A replay is the copy by which a dead letter is delivered again. A letter's source is the partition of the original record. To probe a log
 // is to sample it for letters.
+//
+// There are three ways in. `startRound` is the cleaner's regular work, and the only one that rewrites. `findCopies` searches for the status
+// of one erasure. `settle` runs before a source's markers are deleted, and makes the next rewrite urgent.
 
 import { agingTimeMs } from '../../base/clock.ts'
 import { changedKeys } from '../../base/layered-map.ts'

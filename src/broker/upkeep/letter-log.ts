@@ -165,6 +165,7 @@ export class LetterLog {
     )
   }
 
+  /** Goes on from the position, or starts over if the log or a source's markers have changed. It notes the erased letters. */
   async #scan(sources: LetterSources, endOffset: Offset, run: RewriteOptions): Promise<void> {
     // A scan that was cut short goes on first, or frequent erasures would keep it from reaching the end.
     if (!this.#position.isValid || (!this.#isCutShort && (await this.#hasNewMarker(sources)))) {
@@ -337,7 +338,7 @@ export class LetterSources {
     this.#timeoutMs = timeoutMs
   }
 
-  /** A text that changes with every erasure in the source; null if it has no marker, or its leader did not respond. */
+  /** A text that changes with every erasure in the source; null if it has no key index or no marker, or its leader did not respond. */
   latestMarker(source: Source): Promise<string | null> {
     const target = this.#indexedPartition(source)
     if (target === null) return Promise.resolve(null)
@@ -354,7 +355,7 @@ export class LetterSources {
     return latest
   }
 
-  /** Resolves to the copies whose source records are erased, or to null if the leader did not respond. */
+  /** Resolves to the copies whose source records are erased, or to null if the source has no leader that responds. */
   async findErased<Copy extends RecordCopy>(group: CopyGroup<Copy>): Promise<Copy[] | null> {
     const target = this.#indexedPartition(group)
     if (target === null) return []

@@ -24,7 +24,7 @@ const FAILED_COMPACTION_BACKOFF_MS = 10 * 60_000
 
 interface CleanerParts {
   readonly clockCheck: Pick<ClockCheck, 'now'>
-  /** While it returns true, no compaction begins. */
+  /** While it returns true, no compaction begins. Erasures go on. */
   readonly isHeld?: () => boolean
   /** A tombstone or a transaction marker is removed only once all replicas have compacted past it, so without `peers` none is removed. */
   readonly peers?: CompactionPeers
@@ -45,7 +45,7 @@ export class LogCleaner {
   readonly #loop: TaskLoop
   readonly #backoffUntilMsByPartition = new Map<PartitionKey, number>()
   #isStarted = false
-  /** Whether any hosted topic is compacted. */
+  /** Whether any hosted topic was compacted at the last turn. */
   #isActive = false
   #polledAtMs = Number.NEGATIVE_INFINITY
   #erasedAtMs = Number.NEGATIVE_INFINITY

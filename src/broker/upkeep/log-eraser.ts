@@ -38,7 +38,7 @@ export type CleanerResources = Pick<CompactionRunOptions, 'keyMapBytes' | 'seed'
 
 interface DueErasure {
   readonly partition: Partition
-  /** Whether a marker may be applied; null if none is due. */
+  /** Whether a marker may be applied; null if no marker is due, and only deleted records are to be removed. */
   readonly isOldEnough: ((marker: ErasureMarker) => boolean) | null
 }
 
@@ -121,7 +121,10 @@ export class LogEraser {
     return due
   }
 
-  /** Rewrites the replica's segments without the erased and the deleted records. Throws as a compaction does. */
+  /**
+   * Rewrites the replica's segments without the erased and the deleted records. Throws as a compaction does. The aborted records that
+   * follow the markers go first. If that step fails, this pass applies no marker.
+   */
   async erase(due: DueErasure, resources: CleanerResources): Promise<void> {
     const { partition } = due
     const { log, keyIndex, topicId } = partition
@@ -150,6 +153,7 @@ export class LogEraser {
       })
   }
 
+  /** The age of the oldest marker: by its timestamp or by when this replica saw it, whichever is greater. */
   #ageMs({ firstTimestampMs, seenAtMs }: PendingMarkers, wallMs: number): number {
     const seenForMs = agingTimeMs(this.#context.environment.clock) - seenAtMs
     return firstTimestampMs < 0 ? seenForMs : Math.max(seenForMs, wallMs - firstTimestampMs)
@@ -178,6 +182,7 @@ export class LogEraser {
     return work.markers
   }
 
+  /** Notes since when deleted records have been on the disk. It also creates the entry in `#pending` that `#trackMarkers` needs. */
   #trackDeletedRecords(partition: Partition, waitMs: number): PendingWork {
     const { registry, environment } = this.#context
     const { log, topicId } = partition

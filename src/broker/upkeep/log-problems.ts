@@ -64,7 +64,10 @@ function conflictAdvice(
     : 'Start the replicas that are down. If the partition stays offline, no log contains the others: save what you need with `vltava log dump PATH --records`, and choose a log with `--to`.'
 }
 
-/** Logs with corrupt records, or else with a gap: offsets that are neither in the object store nor on the disk. */
+/**
+ * Logs with corrupt records, or else with a gap: offsets that are neither in the object store nor on the disk. The advice depends on where
+ * a copy could come from: another replica, only a standby, or nowhere. A gap on a leader that nobody can replace has its own.
+ */
 function* damageProblems({ nodeId, registry }: HostingContext): Iterable<NodeFinding> {
   const { topics, brokers } = registry.appliedImage
   for (const { topicId, partition } of registry.damagedLogs) {

@@ -232,6 +232,7 @@ export class OverdueRecords {
     }
   }
 
+  /** The offset below which records have expired; 0 unless the first record is overdue by more than two segment spans. */
   async #expiredBelow(role: LeaderRole, { retentionMs, time }: TimedRetentionLimits): Promise<Offset> {
     if (retentionMs === null || !time.isTrusted) return 0
     const first = await this.#firstRecord(role)

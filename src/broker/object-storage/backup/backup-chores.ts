@@ -1,6 +1,11 @@
-// The background work of backups: starts scheduled backups, runs them, writes their manifests, and deletes expired ones. One broker is on
-// duty for it, the active broker with the lowest id. Each chore follows from the metadata and can be repeated, so another broker can take
-// over at any point.
+// The background work of backups. One broker is on duty for it, the active broker with the lowest id. Each chore follows from the metadata
+// and can be repeated, so another broker can take over at any point. A backup goes through these states:
+//
+// 1. `running` without a manifest (`isUploading`), after `beginBackup`. A `BackupRun` uploads it and commits its manifest, or fails it.
+// 2. `running` with a manifest. `#publish` writes that to the store, and makes the backup `complete`.
+// 3. `deleting`, after `#expire` or an operator's request. `#remove` takes the backup out of the metadata.
+//
+// Two further chores delete the files, and the notes of erasures, that no backup needs any more.
 //
 // A restore protects the backup that it reads with a pin, which is an object in the store. A deletion first writes a mark there, which
 // keeps new restores away.
@@ -143,7 +148,6 @@ export class BackupChores {
     const backups = this.#backups
     const running = backups.find(({ status }) => status === 'running')
     const chores: (() => Promise<unknown>)[] = []
-    // A running backup gets its manifest in the metadata when its uploads are over. Until then it `isUploading`, and needs a run.
     if (running?.manifest) chores.push(() => this.#publish(running.manifest!))
     else if (running !== undefined && this.#run === null) this.#startRun(running)
     for (const { backupId } of expiredBackups(backups, context.settings.backup))
@@ -299,7 +303,12 @@ export class BackupChores {
   }
 }
 
-/** The files of a backup that can be deleted, in that order. The deletion mark goes last, because it keeps restores away. */
+/**
+ * The files of a backup that can be deleted, in that order:
+ * - None while the backup is uploading.
+ * - All but its manifest, its contents and the deletion mark while the metadata still has the backup.
+ * - All once it has left the metadata (`backup` is undefined). The deletion mark goes last, because it keeps restores away.
+ */
 function unusedFiles(backup: BackupState | undefined, names: readonly string[]): readonly string[] {
   const unmarked = names.filter((name) => name !== DELETION_MARK_NAME)
   if (backup !== undefined)

@@ -276,6 +276,7 @@ export class BackupRun {
           if (this.#hasOutage) return 'no-leader'
         }
         const reaction = await this.#damage.onStepFailed(target, error)
+        // After `retry` and `start-over`, the caller's `#retry` repeats this step. `start-over` differs only in that the prefix is gone.
         if (reaction !== 'retry') this.#prefixes.delete(key)
         if (reaction === 'cut-again' || reaction === 'omit') return reaction
         throw error
@@ -487,7 +488,7 @@ function contentsOf({ image }: ClusterCut, uploaded: readonly UploadedPartition[
 }
 
 /**
- * Summarizes the contents. The *omissions* are the offsets that a partial backup lacks, as of a partition that was unavailable at the cut.
+ * Summarizes the contents. The *omissions* are the offsets that a partial backup lacks, such as those of an unavailable partition.
  */
 function manifestOf(
   fields: Pick<BackupManifest, 'clusterId' | 'backupId' | 'cutAtMs' | 'contents'>,

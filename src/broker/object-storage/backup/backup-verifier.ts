@@ -54,6 +54,7 @@ interface PlacedLeaf extends OffsetRange {
   /** A data object; or the error of a damaged manifest, which hides its objects; or `omitted` for offsets that the backup never had. */
   readonly found: Leaf['found'] | 'omitted'
   readonly source: ReadContext
+  /** The index of the leaf's partition in the backup's contents. */
   readonly partitionCount: number
 }
 

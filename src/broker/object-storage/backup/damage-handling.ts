@@ -93,7 +93,7 @@ export class DamageHandling {
 
   /**
    * A corrupt local log is retried for a while, because it may be repaired, and then omitted. A damaged object makes the partition start
-   * over the first time, and causes a new cut after that, up to CUTS_MAX.
+   * over the first time, and causes a new cut after that. From CUTS_MAX on, the partition is omitted instead. Any other error is retried.
    */
   async onStepFailed(target: CutPartition, error: unknown): Promise<Reaction> {
     const key = partitionKey(target.topicId, target.partition)

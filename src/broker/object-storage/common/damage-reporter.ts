@@ -57,7 +57,10 @@ export class DamageReporter {
     return untrustedRanges(partitionOf(this.#context.image(), target)?.remoteLog?.damage)
   }
 
-  /** Checks the object with this offset in the background. Without an offset, it checks all manifests and indexes of the partition. */
+  /**
+   * Checks the object with this offset in the background, unless it is known to be damaged. Without an offset, it checks all manifests and
+   * indexes of the partition, unless the partition has any known damage.
+   */
   suspect({ topicId, partition }: TopicPartition, offset: Offset | null): void {
     const isKnown = this.knownDamage({ topicId, partition }).some(
       ({ startOffset, endOffset }) => offset === null || (startOffset <= offset && offset < endOffset),

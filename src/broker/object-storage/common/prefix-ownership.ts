@@ -6,6 +6,8 @@
 // doubt, the claim is tentative: deletions wait, so that another cluster has time to object, and then a firm claim follows.
 //
 // The store probe drives it: `inspect` before it writes anything, `establish` before it reports the store as ready, and then `renew`.
+// A broker starts undecided. `#accept` makes it the owner (`#verified` is set), and `#refuse` or `#awaitBrokers` refuses it (`#refusal` is
+// set). A later check can change that either way.
 
 import { randomId } from '../../../base/random.ts'
 import { hasKnownBackup, isBrokerActive, ordinaryBrokers } from '../../../core/metadata/cluster-image.ts'
@@ -119,7 +121,7 @@ export class PrefixOwnership implements StoreGate {
     this.#chain = new ClaimChain(context, store)
   }
 
-  /** null if the cluster is the owner, or if no check has ended yet. */
+  /** null if the cluster is the owner, and also while that is undecided. */
   get refusal(): Refusal | null {
     return this.#refusal
   }
@@ -141,7 +143,7 @@ export class PrefixOwnership implements StoreGate {
     return Math.max(0, settings.remote.claimWaitMs - waitedMs)
   }
 
-  /** Lists the claims and plans this cluster's next one, without writing. Resolves to null if the cluster is not the owner. */
+  /** Lists the claims and plans this cluster's next one, without writing. If it may not claim, this sets `refusal` and gives null. */
   async inspect(): Promise<Inspection | null> {
     const listing = await this.#chain.list()
     const { ownership, rivals } = listing
@@ -312,6 +314,7 @@ export class PrefixOwnership implements StoreGate {
     return published.some(([backupId]) => !hasKnownBackup(fresh, backupId))
   }
 
+  /** True after a rival or a lost claim. Otherwise only a process that is not the owner yet claims, within RESTART_CLAIMS_MAX. */
   async #needsClaim({ claims, rivals, ownership, isClaimMissing }: ClaimListing): Promise<boolean> {
     const { nodeId } = this.#context
     if (rivals.length > 0 || isClaimMissing) return true

@@ -218,6 +218,7 @@ export class StoreProbe {
     return Math.ceil(Math.max(BACKOFF.baseMs, Math.min(CHECK_INTERVAL_MS, ownership.waitLeftMs ?? NEVER)))
   }
 
+  /** While the store refuses to delete test objects, this warns once, and then tries again at growing intervals. */
   async #retryCleanup(): Promise<void> {
     const nowMs = this.#context.environment.clock.monotonicMs()
     if (this.deletionRefusal === null) this.#cleanup = { attempts: 0, dueAtMs: 0 }
@@ -336,6 +337,7 @@ export class StoreProbe {
     if (!this.#context.tasks.isStopped) await whenApplied(bound.metadataOffset, REQUEST_TIMEOUT_MS)
   }
 
+  /** A missing marker also voids the confirmations of the other brokers, so that `#checkAccess` asks them again. */
   async #hasMarker(store: ObjectStore, storeId: string): Promise<boolean> {
     if (storeId === this.#proposedStoreId) this.#proposedStoreId = null
     if ((await store.head(this.#markerKey(storeId))) !== null) return true

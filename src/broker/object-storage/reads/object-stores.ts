@@ -49,7 +49,9 @@ export interface StoreGate {
 }
 
 interface OpenStore {
+  /** The client of the store, which may be closed while it is unused. */
   readonly adapter: ObjectStore
+  /** What callers get. It passes the gate, counts the calls, and opens the adapter again if needed. */
   readonly handle: ObjectStore
   callsInFlight: number
 }

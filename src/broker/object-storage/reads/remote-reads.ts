@@ -62,7 +62,7 @@ export class RemoteReads {
   readonly #context: RemoteReadContext
   readonly #onLoaded: (key: PartitionKey) => void
   readonly #warnings: RateLimitedLog
-  /** The loads in flight, each with the error of the attempt before it. */
+  /** The loads in flight, each with the error of the attempt before it, or undefined if there was none. */
   readonly #loads = new Map<string, VltavaError | undefined>()
   /** The partitions whose read found all load slots taken, oldest first. They have no load of their own to wake them. */
   readonly #awaitingSlot = new Set<PartitionKey>()
@@ -88,7 +88,8 @@ export class RemoteReads {
   }
 
   /**
-   * Returns the batches at the offset if they are in memory. Otherwise it starts a load, if it may, and throws.
+   * Returns the batches at the offset if they are in memory. Otherwise it throws, and starts a load unless one is in flight, the last one
+   * has just failed, or all slots are taken.
    * @throws VltavaError `wouldWait`, or the error of the last load of this offset until another has succeeded
    */
   readCached(log: TieredLog, request: ReadRange): RemoteBatches {

@@ -289,6 +289,7 @@ async function checkCopies(context: StoreContext, restore: TopicRestore): Promis
         )
       }
       const ofKey = bySource.get(source.topic)!.get(toByteString(key))
+      // The copy is erased if its key has a marker after the copied record, or in another topic than the backup's source topic.
       if (ofKey?.some(({ topicId, offset }) => topicId !== sourceId || offset > source.offset))
         throw new VltavaError(
           'RESTORE_REFUSED',

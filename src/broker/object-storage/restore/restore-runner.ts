@@ -1,6 +1,9 @@
 // Carries out this broker's share of the running restores. One broker creates the metadata. Then each partition's objects are either copied
 // into this cluster's store by its leader, or downloaded by its replicas, for which this file only waits. At the end, one broker removes
 // the pin, the object that has kept the backup from deletion. All work follows from the metadata, so it resumes after any failure.
+//
+// While a restore runs, `#check` polls the metadata and starts the tasks that it calls for: `create` while the status is `creating`, `copy`
+// for a partition led here, `finish` to commit the partitions that are done, and `end` once nothing needs the backup or awaits a replica.
 import { NEVER, type TaskLoop, type TaskRun } from '../../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../../base/log.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/pacing.ts'

@@ -128,6 +128,7 @@ function groupByPartition(
   for (const [directory, inside] of groupBy(keys, (key) => key.slice(0, key.lastIndexOf('/') + 1))) {
     const names = inside.map((key) => key.slice(directory.length))
     const partition = parsePartitionDirectory(clusterId, directory)
+    // A search for unknown objects treats each partition as if it were deleted, so that no object is spared because it may be committed.
     const owner = partition && (findOwner(image, partition) ?? (findsUnknown ? 'deleted' : null))
     if (!partition || !owner) continue
     const candidates = new GarbageCandidates(names, findsUnknown ? 'deleted' : owner)

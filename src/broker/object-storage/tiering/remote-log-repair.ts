@@ -278,6 +278,7 @@ class RecordCopies {
    * the aborted ones may be lost too.
    */
   async survey({ startOffset, endOffset }: OffsetRange): Promise<Survey> {
+    // Each round of the outer loop is one attempt from `readableFrom`. The inner loop reads on until it is done or meets a hole.
     for (let readableFrom = startOffset; readableFrom < endOffset; ) {
       const aborted: AbortedTransaction[] = []
       const scan = new TransactionScan(({ producerId, firstOffset, lastOffset }, isAborted) => {

@@ -178,6 +178,7 @@ export class RemoteLogWriter {
     return this.#commit(this.current.version, this.current.range, null)
   }
 
+  /** From this call on, `hasUncommittedObjects` is true until the next version is committed. */
   #beginWrite(version: number): ManifestContext {
     const { environment, reader, probe } = this.#context
     this.#requireVersion(version)
@@ -291,6 +292,7 @@ export class RemoteLogWriter {
     }
   }
 
+  /** @param appendedFrom the base offset of the appended object; null for any other change */
   async #commit(previousVersion: number, range: RemoteRange, appendedFrom: Offset | null): Promise<void> {
     this.#requireVersion(previousVersion)
     const { topicId, partition, leaderEpoch } = this.#role
