@@ -265,8 +265,11 @@ const STARTS: readonly (readonly [RegExp, string])[] = [
 ]
 
 /**
- * Parses the last value of --from, including the forms that only kcat and rpk have, such as `s@<ms>`, `oldest` and `5:end`. kcat gives the
- * start and the end as two values, so the others are checked for an end, which is refused.
+ * Parses the last value of --from, including the forms that only kcat and rpk have. In this order, it tries:
+ * 1. kcat's `stored` and `s@<ms>`. kcat gives an end as a further value `e@<ms>`, which is refused beside `s@`.
+ * 2. The forms in `STARTS`, such as `oldest` or `5:end`. The suffix `:end` sets `exitsAtEnd`.
+ * 3. The forms in `REFUSED_POSITIONS`, which throw.
+ * 4. Vltava's own forms.
  */
 export function parseReadRange(
   texts: readonly string[],
@@ -351,6 +354,7 @@ async function consume(
   const warning = checkFormat(options)
   if (warning !== null) printToStderr(terminal, warning)
   const { queue, group } = options
+  // `isConfirmed` says whether the group has committed, or the queue has accepted, every printed record.
   const exitCode = (isConfirmed: boolean): number => {
     if (terminal.interrupted.aborted) return terminal.isOutputClosed() ? EXIT.done : EXIT.interrupted
     return isConfirmed ? EXIT.done : EXIT.failed

@@ -128,6 +128,7 @@ async function select(client: Client, name: string, { topic, group }: SelectionO
   const names = (await client.admin.listTopics()).map((one) => one.name)
   const derived = names.find((one) => one.startsWith(`dlq.${name}.`))
   if (derived === undefined || !names.includes(name)) return selection
+  // A name is taken for a source topic if it has a dead-letter topic, unless its own first record is a dead letter.
   for await (const { source } of client.deadLetters.stream({ deadLetterTopic: name, all: true })) {
     if (source !== null) return selection
     break

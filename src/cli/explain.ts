@@ -49,6 +49,7 @@ async function explain(name: string, options: ExplainOptions, terminal: Terminal
   const sinceMs = options.since === undefined ? null : parseSince(options.since, wallMs())
   const { history, startOffset, remedy } = await withClient(options, terminal, async (client) => {
     const loaded = await loadHistory(client, topic, partition)
+    // Only a partition that exists and has no leader gets a remedy.
     if (loaded.current?.leader !== null) return { ...loaded, remedy: null }
     const { brokers } = await client.admin.describeCluster()
     return { ...loaded, remedy: offlineReason(topic, loaded.current, isAliveAmong(brokers)) }

@@ -247,6 +247,7 @@ function addResetCommand(command: Command, run: RunAction): void {
     )
     .action(
       run((name: string, options: ResetOptions, terminal: Terminal) => {
+        // Under rpk's name for this command, `seek`, a number with the length of a Unix time is a time, and not an offset.
         const isTime = command.parent!.args[0] === 'seek' && isRpkTimestamp(options.to ?? '')
         return reset(name, isTime ? { ...options, to: `@${options.to}` } : options, terminal)
       }),

@@ -92,7 +92,10 @@ function resultText({ message, node }: ProbeResult, terminal: Terminal): string 
   )
 }
 
-/** Finds the node's inter-broker listener in the same environment variables and config file as `vltava serve`. */
+/**
+ * Finds the node's inter-broker listener in the same environment variables and config file as `vltava serve`. If nothing names an address,
+ * a running local cluster in this directory comes before the default, and its first broker is probed.
+ */
 async function nodeAddress(options: HealthOptions, terminal: Terminal): Promise<Address> {
   const { config: path = '' } = options
   const file = path.trim() === '' ? null : await readConfigFile(expandTilde(path, '--config'))

@@ -1,6 +1,7 @@
 // `vltava partition elect | promote | demote | reassign | accept-loss`. `demote` turns a synchronous replica into an observer, which is
 // never in the ISR and so delays no write; `promote` does the reverse. The messages call a synchronous replica a "voter", which has nothing
-// to do with the controllers' votes. `reassign` moves replicas to other brokers, like kafka-reassign-partitions.
+// to do with the controllers' votes. `reassign` moves replicas to other brokers, like kafka-reassign-partitions. `accept-loss` gives up
+// corrupt records.
 import type { Command } from 'commander'
 import { formatByteSize, plural } from '../base/display.ts'
 import { splitList } from '../base/parsing.ts'

@@ -484,6 +484,7 @@ async function send(client: Client, sending: Sending): Promise<number> {
     isJson,
     printsToken: options.printToken,
   })
+  // Asked when the input has the erasure of a key. The flushes make the records that this run has sent count too.
   const isInCopy = async (key: Uint8Array): Promise<boolean> => {
     await idSender?.flush()
     await producer.flush()

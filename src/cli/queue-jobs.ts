@@ -125,7 +125,7 @@ export function addJobCommands(named: (name: string) => Command, run: RunAction)
     .action(run(result))
 }
 
-/** Adds the argument that names one job, either by the id with which it was sent, or by its record. */
+/** Adds the argument that names one job, either by the id with which it was sent, or by its offset. */
 function withJobArgument(command: Command): Command {
   return command
     .argument('<job>', `the id of the job, or ${JOB_HELP}; always an id with --topic or --key`)

@@ -166,6 +166,7 @@ async function changeFactor(admin: Admin, change: FactorChange, terminal: Termin
   const { topics, waits, throttle } = change
   await noteBrokerThrottle(admin, terminal)
   // Start the change of every topic before waiting for any, or an interrupted wait would leave some of them unchanged.
+  // `follow` sets the factor again, so a single topic that is waited for needs no start here.
   const startedFirst = waits && topics.length === 1 ? [] : topics
   for (const topic of startedFirst) {
     const { replicationFactor } = await admin.alterReplicationFactor({

@@ -48,7 +48,7 @@ export interface Unreadable {
 }
 
 export interface ActualState {
-  /** The brokers that can take new replicas, which are those that are not cordoned. */
+  /** The number of brokers that can take new replicas, which are those that are not cordoned. */
   readonly brokersCount: number
   /** Absent if it is not known. */
   readonly hasObjectStore?: boolean | undefined

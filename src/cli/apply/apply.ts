@@ -185,6 +185,7 @@ function refuse(found: readonly Problem[], { options, terminal, fileName }: Run)
   return EXIT.usage
 }
 
+/** Shows the diff and, unless this is a dry run or a check, makes the changes. Resolves to the exit code. */
 async function carryOut(plan: Plan, admin: Admin, makePlan: () => Promise<Plan>, run: Run): Promise<number> {
   const { options, terminal } = run
   const { changes, extras, warnings } = plan

@@ -214,6 +214,7 @@ class TopicPlanner {
       )
   }
 
+  /** `newFactor` is null if the replication factor stays. */
   #alterConfigs(topic: DesiredTopic, found: ActualTopic, newFactor: number | null): void {
     const { name, configs: before, replicaCounts } = found
     const desired = plainConfigs(topic.configs)
@@ -234,6 +235,7 @@ class TopicPlanner {
     this.#checkRules(topic, found, after)
     const effective = (overrides: Configs): Configs => this.#resolve({ name, overrides })
     const warnings = recordLossWarnings(withOldDefault(found, effective(before)), effective(after))
+    // The defaults of the changed configs, which the diff shows where one of them is not set.
     const defaults = [...withOldDefault(found, inheritedConfigs(effective(new Map()), after))].filter(
       ([config]) => changed.some((one) => one.name === config),
     )
@@ -259,6 +261,7 @@ class TopicPlanner {
     const { replicationFactor: from, observers } = found.replicaCounts[0]
     const partitions = Math.max(found.partitions, topic.partitions?.value ?? 0)
     if (to > from) {
+      // With 0 partitions, this only checks that there are enough brokers. The next line counts the added replicas.
       this.#placeReplicas({ name, line }, 0, { replicationFactor: to, observers })
       this.#newReplicasCount += partitions * (to - from)
     } else if (this.#options.allowFewerReplicas !== true)
@@ -391,6 +394,8 @@ export function checkNewDefaults(plan: Plan, actual: ActualState): void {
     ),
   )
   const topicsByWarning = new Map<string, string[]>()
+  // `losing` are the topics that can lose records to the new defaults. `endangered` are those of them whose configs in the file would have
+  // kept the records, but are applied too late.
   const losing: string[] = []
   const endangered: string[] = []
   for (const topic of actual.topics) {

@@ -61,6 +61,7 @@ const CLUSTER_PERMISSIONS: readonly (readonly [Section, AclOperation, readonly C
 export function planChanges(desired: DesiredState, actual: ActualState, options: PlanOptions): Plan {
   const plan: Plan = { changes: [], extras: [], warnings: [], problems: [] }
   const refuse = (message: string): void => void plan.problems.push({ line: null, message })
+  // A section is null if the file lacks it or `--only` skips it. It is then planned as empty, and must not be pruned.
   const prune = options.prune.filter((kind) => desired[SECTION_BY_PRUNE_KIND[kind]] !== null)
   for (const kind of options.prune.filter((one) => !prune.includes(one)))
     refuse(
@@ -105,8 +106,8 @@ export function planChanges(desired: DesiredState, actual: ActualState, options:
 }
 
 /**
- * Plans the changes of the dynamic broker settings. One of Kafka's tools may have set the replication throttle for a move, so it is left alone
- * unless the file sets it.
+ * Plans the changes of the dynamic broker settings. One of Kafka's tools may have set the replication throttle for a move, so it is left
+ * alone unless the file sets it.
  */
 function planBrokerSettings(plan: Plan, desired: DesiredConfigs, actual: Configs, prunes: boolean): void {
   const managed = new Map(
@@ -265,6 +266,7 @@ function planAcls(
     return
   }
   const mayLockOut = (acl: Acl): boolean => isAllow(acl) && isCallers(acl) && affectsClusterAlter(acl)
+  // 0: ordinary allow ACLs. 1: those that may lock the caller out. 2: deny ACLs.
   const removalStep = (acl: Acl): number => (isAllow(acl) ? Number(mayLockOut(acl)) : 2)
   for (const acl of unlisted.toSorted((a, b) => removalStep(a) - removalStep(b))) {
     const warnings = isAllow(acl)
@@ -287,7 +289,8 @@ function isAllow({ permission }: Acl): boolean {
 
 /**
  * Returns a refusal for each kind of which pruning would delete too much: more than half and more than one, or any if the file lists none.
- * A file that was cut off, or that belongs to another cluster, is valid but lacks most of what exists.
+ * A file that was cut off, or that belongs to another cluster, is valid but lacks most of what exists. Topic configs and broker settings
+ * have no such limit.
  */
 function massDeletions(
   { changes }: Plan,

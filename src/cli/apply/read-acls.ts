@@ -101,6 +101,7 @@ interface AclEntry {
   readonly targets: readonly (Resource & Pick<Acl, 'operation'>)[]
 }
 
+/** Checks the keys, reads the values, and then combines each resource with its operations. Null if the first two steps find a problem. */
 function readEntry(item: YamlValue, reader: ValueReader): AclEntry | null {
   const problemsBefore = reader.problems.length
   const entries = reader.entries(item, 'An ACL', 'allow: alice')

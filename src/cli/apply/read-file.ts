@@ -210,6 +210,7 @@ function readConfigs(given: YamlValue | undefined, rules: ConfigRules, reader: V
       reader.report(line, `Unknown name ${quote(name)} in ${rules.key}. ${remedy}`)
       continue
     }
+    // Only a cleanup policy may be a list. A name or a version stays as it is written, and any other value may be a number.
     const parts = name.endsWith('cleanup.policy')
       ? reader.texts(value, name)
       : [

@@ -45,7 +45,10 @@ export function toRequests(changes: readonly Change[]): readonly (readonly Chang
   return requests
 }
 
-/** Stops at the first failure. Returns the topics to be created that somebody else has created meanwhile. */
+/**
+ * Stops at the first failure. A topic to be deleted that is already gone is none, and neither is a topic to be created that somebody else
+ * has created meanwhile. Returns the latter.
+ */
 export async function runChanges(
   admin: Admin,
   changes: readonly Change[],

@@ -178,7 +178,9 @@ export function parseYamlTree(text: string, problems: Problem[]): YamlValue | nu
   return builder.isBroken ? null : root
 }
 
-/** Like the library's `parseDocument`, which would hold a kilobyte for each open level. Returns the position at which the text is too deep. */
+/**
+ * Like the library's `parseDocument`, which would hold a kilobyte for each open level. Returns a position if the text is too deep there.
+ */
 function parseBoundedDocument(text: string, lineCounter: LineCounter): Document.Parsed | number {
   const parser = new Parser(lineCounter.addNewLine)
   const tokens: CST.Token[] = []

@@ -288,6 +288,7 @@ function benchConsume(call: BenchCommand<BenchOptions>): Promise<number> {
   })
 }
 
+/** Runs the task with this many clients, and closes them afterwards. */
 function withClients(
   call: BenchCommand<BenchOptions>,
   amount: number,

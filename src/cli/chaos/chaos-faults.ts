@@ -101,7 +101,10 @@ class FaultGenerator {
     return Math.ceil(meanMs / 2) + this.#random.below(Math.max(1, meanMs))
   }
 
-  /** Returns null if no target is free of faults, and usually also if the fault would take down a majority of the nodes. */
+  /**
+   * Returns null if the fault has no free target. A kill, restart or pause usually also gets null if it would take down a majority of the
+   * nodes; `kill-all` and `pause-kill` have no such limit.
+   */
   fault(kind: ChaosFaultName, atMs: number): Fault | null {
     const free = this.#nodes.filter((node) => (this.#faultEndMsByTarget.get(node) ?? 0) <= atMs)
     switch (kind) {
@@ -208,6 +211,7 @@ class FaultGenerator {
 
   #partitionIntoTwoSides(left: readonly number[], right: readonly number[]): NetworkPartitionLayout {
     const cut = directionsBetween(left, right)
+    // The clients reach both sides (0), only the left one (1), or only the right one (2).
     const clientsSee = this.#random.below(3)
     if (clientsSee === 0) return { description: `${endpointsText(left)} | ${endpointsText(right)}`, cut }
     const unseen = clientsSee === 1 ? right : left

@@ -281,6 +281,7 @@ function prepareTls(cluster: LocalCluster): void {
     throw new UsageError(`--tls: the cluster in ${cluster.dataDir} runs without TLS; stop it first`)
 }
 
+/** The foreground mode of `up`. It stops the cluster at Ctrl-C, and fails once all brokers have ended by themselves. */
 async function reportExitsUntilInterrupted(cluster: LocalCluster, terminal: Terminal): Promise<number> {
   const alive = new Set(cluster.nodesAndGateway)
   while (!terminal.interrupted.aborted && cluster.nodes.some((node) => alive.has(node))) {
@@ -510,7 +511,7 @@ async function down(
       `--delete-data deletes the cluster in ${resolve(options.dataDir)} with all records; add --yes if you mean it`,
     )
   }
-  // Such a broker is stopped like any other, which needs no connection and is the first step of its upgrade.
+  // A broker of an incompatible version is stopped like any other, which needs no connection and is the first step of its upgrade.
   for (const refusal of (await fetchVersionRefusals(cluster)).values())
     printToStderr(terminal, `Warning: ${refusal}`)
   const running = cluster.runningNodes().length

@@ -110,6 +110,7 @@ async function recover(options: RecoverCommandOptions, terminal: Terminal): Prom
   const { findRunningNodes } = await import('../../server/recovery/other-nodes.ts')
   const { latest, force } = options
   const asker = await resolveAsker(environment, options, terminal)
+  // The plan and the recovery itself share one query of the running nodes.
   let running: ReturnType<FindRunningNodes> | undefined
   const findOnce: FindRunningNodes = (...cluster) => (running ??= findRunningNodes(asker, ...cluster))
   return await planAndApply(path, options, terminal, {

@@ -67,6 +67,7 @@ export function expectedAtCursor(program: Command, { before, current, after }: C
   return { ...nothing, words: argument.argChoices ?? [], kind: argumentKind(command, argument) }
 }
 
+/** Follows the words down to their subcommand, and collects its options and the number of its arguments. */
 function parse(program: Command, words: readonly string[]): Parsed {
   const parsed: Parsed = {
     command: program,
@@ -108,7 +109,7 @@ function isFlag(word: string): boolean {
   return word.length > 1 && word.startsWith('-')
 }
 
-/** The option that takes a value in a word such as `--group`, `--group=billing` or `-eGbilling`. The value is null if it is not in the word. */
+/** The option that takes a value in a word such as `--group`, `--group=billing` or `-eGbilling`. A null value is not in the word. */
 function optionWithValue(
   command: Command,
   word: string,

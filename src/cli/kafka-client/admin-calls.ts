@@ -35,6 +35,7 @@ export interface NewTopic {
 }
 
 const TOPIC_RESOURCE = 2
+/** By Kafka's `configSource`. Every other source counts as a broker's config. */
 const ORIGINS: Readonly<Record<number, DescribedConfig['origin']>> = { 1: 'topic', 5: 'default' }
 const TOPICS_PER_REQUEST = 100
 const CREATE_TIMEOUT_MS = 30_000
@@ -237,7 +238,7 @@ async function findCoordinator(cluster: KafkaCluster, key: string): Promise<numb
 
 /** Like an Acl, but it may name a resource type or an operation that only Kafka has. */
 export type KafkaAcl = Readonly<Record<keyof Acl, string>>
-/** A cluster may lack the APIs for reading ACLs, users and quotas, or deny them. The result then has the reason, instead of an exception. */
+/** A cluster may lack the APIs for reading ACLs, users and quotas, or deny them. The result then has the reason, and nothing throws. */
 export type Listed<T> = readonly T[] | { readonly unreadable: string }
 
 const SECURITY_DISABLED = 54

@@ -76,6 +76,7 @@ export function resolveEndpoint(options: EndpointOptions, names: EndpointNames):
   const hasTls = options.tls !== undefined || protocol.endsWith('SSL')
   const hasSasl =
     (options.login ?? options.token ?? options.mechanism) !== undefined || protocol.startsWith('SASL')
+  // `SECURITY_PROTOCOLS` is ordered so that TLS adds 1 to the index, and SASL 2.
   java.set('security.protocol', SECURITY_PROTOCOLS[Number(hasTls) + 2 * Number(hasSasl)]!)
   return {
     names,
@@ -188,6 +189,7 @@ function withLineBreaks(pem: string | undefined): string | undefined {
   return blocks.map(([, begin, body, end]) => `${begin}\n${wrap(body!)}${end}\n`).join('')
 }
 
+/** Returns the login for this process, and writes the same login into the Java properties where the options give one. */
 function resolveSasl(options: EndpointOptions, java: Properties, names: EndpointNames): Sasl {
   const { login, token } = options
   const fallback = token === undefined ? 'SCRAM-SHA-256' : 'OAUTHBEARER'

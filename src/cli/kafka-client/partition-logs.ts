@@ -184,6 +184,7 @@ export function* committedBatches(
   { records: bytes, abortedTransactions }: FetchedPartition,
   cpu: ChecksumsAndCodecs,
 ): Generator<FetchedBatch> {
+  // As in Kafka's consumer, a producer counts as aborted from the first offset of its aborted transaction until its abort marker.
   const upcomingAborts = (abortedTransactions ?? []).toSorted((a, b) => b.firstOffset - a.firstOffset)
   const abortedProducers = new Set<number>()
   for (let at = 0; at + MAGIC_POSITION < bytes.length; ) {

@@ -229,7 +229,7 @@ export class LocalCluster {
     return true
   }
 
-  /** Stops the nodes gracefully, and kills them after the timeout. Returns the ids of killed nodes; rejects if one may still run. */
+  /** Stops the nodes gracefully, and kills them after the timeout. Returns the ids of killed brokers; rejects if one may still run. */
   async stop(timeoutMs: number, processes = this.nodesAndGateway): Promise<readonly number[]> {
     // The gateway goes first, because it needs the brokers to finish its writes.
     for (const node of processes) if (node.id === GATEWAY_ID) await this.#stopNode(node, timeoutMs)

@@ -82,6 +82,7 @@ async function readLatest(
       totals.unmatched.add(side, record)
       if (shortHash(record.keyDigest) % modulus !== remainder) continue
       if (latest.set(record.keyDigest, record).size <= keysMax) continue
+      // Estimate all keys from the part of the log that has filled the map, with a margin of a quarter.
       const shareRead = (record.offset + 1 - log.startOffset) / (log.endOffset - log.startOffset)
       return Math.min(SPLIT_PARTS_MAX, Math.floor(1.25 / shareRead) + 1)
     }
@@ -93,6 +94,7 @@ class KeyTotals {
   readonly unmatched: UnmatchedRecords
   readonly #pair: PartitionPair
   readonly #tally: { -readonly [Field in keyof Tally]: Tally[Field] } = { ...EMPTY_TALLY }
+  /** The keys by outcome. `#changed` has those that both sides have, with different latest records. */
   readonly #changed = emptyRange()
   readonly #onlyOnSource = emptyRange()
   readonly #onlyOnTarget = emptyRange()
@@ -103,6 +105,7 @@ class KeyTotals {
   readonly #translations: Map<number, number | null>
   /** The committed offsets whose first unread record has not been seen, in descending order. */
   readonly #upcoming: number[]
+  /** The other committed offsets, by the digest of their first unread record on the source. */
   readonly #committedByFirstUnread = new Map<string, number[]>()
 
   constructor(pair: PartitionPair) {
@@ -112,7 +115,10 @@ class KeyTotals {
     this.#upcoming = [...this.#translations.keys()].sort((a, b) => b - a)
   }
 
-  /** A group resumes at its first unread record if the target still has it, even if a later record has the same key. */
+  /**
+   * A group resumes at its first unread record if the target still has it, even if a later record has the same key. Reading the source
+   * notes that record's digest, and reading the target finds its copy.
+   */
   locateCommitted(side: 'source' | 'target', { offset, digest }: RecordDigest): void {
     const waiting = this.#committedByFirstUnread
     if (side === 'target') for (const committed of waiting.get(digest) ?? []) this.#limit(committed, offset)

@@ -5,6 +5,7 @@
 // - A duplicate of an earlier record, which MirrorMaker copied again after a restart.
 // - An old record before the first match, which the source's retention may have deleted. Nothing is left to compare it with, so it counts
 //   as unverified.
+// The target may lack only the source's oldest records if they have expired, and the duplicates that `sourceDuplicatesBefore` allows.
 //
 // The comparison also translates each group's committed offset into the target offset of the group's first unread record.
 
@@ -28,6 +29,7 @@ import {
 interface Checkpoint extends Tally {
   readonly sourceOffset: number
   readonly targetOffset: number
+  /** The digest of the last match. */
   readonly lastDigest: string | null
   /**
    * The offset of a record after the first match that only the target has. It counts as an old record only if the source's first record
@@ -111,8 +113,10 @@ class Matcher {
   readonly #upcoming: number[]
   readonly #checkpoints: Checkpoint[] = []
   #lastMatch: Checkpoint | null = null
+  /** The last record that the target's cursor has passed. It differs from the last match while MirrorMaker is partway through a repeat. */
   #lastTargetDigest: string | null
   readonly #deletionBudget: DeletionBudget
+  /** The digest of the first match; null before it, and in a run that resumes from a checkpoint. */
   #firstDigest: string | null = null
   /** The timestamp that all matches so far share; null before the first match, and once they differ. */
   #firstTimestampMs: number | null = null
@@ -182,6 +186,7 @@ class Matcher {
     let source = await this.#source.peek()
     let target = await this.#target.peek()
     for (; ; source = await this.#source.peek(), target = await this.#target.peek()) {
+      // The source's first record occurs again, so the stray record lay before the real start of the copy.
       if (target?.digest === this.#firstDigest) state.strayOffset = null
       if (source !== null && source.digest === target?.digest) {
         this.#match(source, target)
@@ -220,6 +225,7 @@ class Matcher {
 
   #match(source: RecordDigest, target: RecordDigest): void {
     const state = this.#state
+    // This match passes a committed offset, so keep the previous match as the checkpoint before it.
     if ((this.#upcoming.at(-1) ?? Infinity) <= source.offset && this.#lastMatch !== null)
       this.#checkpoints.push(this.#lastMatch)
     this.#translate(source, target.offset)
@@ -242,7 +248,7 @@ class Matcher {
 
   /**
    * Translates the remaining committed offsets at or before `record` into `targetOffset`. `record` is the first that those groups have not
-   * read.
+   * read, and `targetOffset` is null if the target lacks it.
    */
   #translate(record: RecordDigest, targetOffset: number | null): void {
     while ((this.#upcoming.at(-1) ?? Infinity) <= record.offset)
@@ -272,7 +278,7 @@ class Matcher {
     return true
   }
 
-  /** Counts and hashes what is left of both logs. */
+  /** Counts and hashes what is left of both logs. A committed offset that was not reached translates into the end of the target. */
   async #finish(status: Comparison['status'], detail: string): Promise<OrderedComparison> {
     const state = this.#state
     let hasGap = false

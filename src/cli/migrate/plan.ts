@@ -362,6 +362,7 @@ export async function validated(plan: MigrationPlan, target: KafkaCluster): Prom
     }
     topics.push({ ...topic, configs })
   }
+  // Validate twice more: the refused topics without the dropped configs, and all topics with the configs that the switch will set.
   const blocking = [
     await validate(topics.filter(({ name }) => refusals.has(name))),
     await validate(

@@ -175,6 +175,10 @@ async function kafkaEndpoint(options: SideOptions, terminal: Terminal): Promise<
   )
 }
 
+/**
+ * The addresses come from --to or --to-config, or else from the brokers. TLS and credentials come from the usual connection options. The
+ * native `bootstrap` only helps to choose the TLS settings; '-' stands for none.
+ */
 async function vltavaEndpoint(flags: SideOptions, terminal: Terminal): Promise<Endpoint> {
   const isNamed = (flags.to ?? flags.toConfig) !== undefined
   // A profile is a saved address with its credentials. With --to or --to-config, a profile is used only if --profile names it, so that its

@@ -107,7 +107,7 @@ async function withConfigs(
   )
   return topics.map((topic) => {
     const described = configs.get(topic.name)
-    // Without its configs, a compacted topic would pass for an ordinary one.
+    // Without its configs, a compacted topic would pass for an ordinary one. `check` throws for -1, Kafka's UNKNOWN_SERVER_ERROR.
     if (!described?.has('cleanup.policy'))
       cluster.check({ errorCode: -1 }, `report the cleanup.policy of ${topic.name}`)
     return { ...topic, configs: described! }

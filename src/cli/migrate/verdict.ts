@@ -20,6 +20,7 @@ export interface OffsetVerdict extends CommittedOffset {
   readonly targetOffset: number | null
   /** The offset on the target at which the group would neither skip nor repeat; null if there is none, or it is unknown. */
   readonly exactOffset: number | null
+  /** What the group would do from `targetOffset`. It is `missing` without a usable one, and `unknown` without an `exactOffset`. */
   readonly status: 'exact' | 'rereads' | 'skips' | 'missing' | 'unknown'
 }
 
@@ -97,6 +98,8 @@ export function isSolvedBySwitch({ code }: Finding): boolean {
 }
 
 /**
+ * Judges the topics, then each partition, and then the groups. A partition that is equal but has a doubt is reported as different. The
+ * offsets of a group are judged only if it is idle on both clusters.
  * @param comparisons by `partitionName`; they cover the logs of `before`
  * @param allowsUnverified whether the user accepts all unverified records of a topic
  */

@@ -133,6 +133,7 @@ class Verifier {
   readonly #options: VerifierOptions
   readonly #cpu = createNodeClientCpu()
   readonly #remembered = new Map<string, Remembered>()
+  /** The snapshot that ended the previous round, and with which the next one begins. */
   #latest: Snapshot | null = null
   /** The source's log offsets at the start of the previous round, which show whether a partition is still being written. */
   #earlierLogs: ReadonlyMap<string, LogOffsets> = new Map()
@@ -200,6 +201,7 @@ class Verifier {
     const timestampType = snapshot.target.topics
       .get(partition.topic)!
       .configs.get('message.timestamp.type')?.value
+    // On the way back, a Kafka topic with LogAppendTime gives the copies new timestamps.
     const digestOptions = {
       isCompacted,
       includesTimestamp: switchOffsets === null || timestampType !== 'LogAppendTime',

@@ -29,7 +29,7 @@ interface ParsedRows {
   readonly meta: { readonly cursor: number }
 }
 
-/** Parses the complete rows of a text with LF line ends. */
+/** Parses the complete rows of a text with LF line ends. `meta.cursor` is where they end. A `rowsMax` of 0 means all rows. */
 export function parseRows(text: string, separator: string, rowsMax = 0): ParsedRows {
   return new Papa.Parser({ delimiter: separator, newline: '\n', preview: rowsMax }).parse(text, 0, true)
 }
@@ -52,6 +52,7 @@ export function findHeader(text: string, options: FieldOptions): CsvHeader | nul
   checkNoTitle(columns, rows, at)
   const named = columns.filter((name) => name !== null)
   const [repeated] = [...groupBy(named, (name) => name)].find(([, same]) => same.length > 1) ?? []
+  // A user who names a column says that there is a header, however it looks.
   const namesColumn = Boolean(options.keyField ?? options.timestampField)
   const dataInHeader = namesColumn ? undefined : named.find((name) => LOOKS_LIKE_DATA.test(name))
   if (dataInHeader !== undefined)

@@ -70,6 +70,7 @@ class CsvReader<Result> {
     )
   }
 
+  /** Converts the complete rows of `text`, and keeps the rest in `#openRow`. The first call that finds a header skips the rows up to it. */
   #parse(text: string): Result[] {
     const skippedRows = this.#header === null ? this.#readHeader(text) : 0
     this.#openRow = text
@@ -102,7 +103,7 @@ class CsvReader<Result> {
     return results
   }
 
-  /** Returns the number of rows to skip. */
+  /** Sets `#header` if the text has one. Returns the number of rows to skip. */
   #readHeader(text: string): number {
     this.#header = findHeader(text, this.#options)
     if (this.#header === null) return 0

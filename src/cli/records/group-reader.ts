@@ -80,6 +80,7 @@ export class GroupReader {
     return new Map((await this.#consumer.endOffsets()).map((end) => [partitionName(end), end.offset]))
   }
 
+  /** Asking for the next batch lets the consumer commit the previous one. `ends` is null without --exit-at-end. */
   async #print(ends: OffsetByPartitionName | null): Promise<void> {
     const { interrupted } = this.#terminal
     let left = this.#options.maxRecords

@@ -93,6 +93,7 @@ export class InputBytes {
       )
   }
 
+  /** Reads the start of the input. A gzip file is decompressed twice, first only to verify it. A gzip pipe can be read only once. */
   async open({ decompresses }: { readonly decompresses: boolean }): Promise<PeekedBytes> {
     const waitMs = this.#sizeBytes === null ? PIPE_START_MS : null
     const raw = this.raw()
@@ -117,6 +118,7 @@ function isGzip(start: Uint8Array): boolean {
 
 async function* gunzip(input: AsyncIterable<Uint8Array>, advice: string): AsyncGenerator<Uint8Array> {
   const chunks = input[Symbol.asyncIterator]()
+  // `unpaddedBytes` is the length of the input so far without its trailing zeros.
   let [inputBytes, unpaddedBytes] = [0, 0]
   // Leaving this generator does not end the input, whose rest is checked below.
   async function* counted(): AsyncGenerator<Uint8Array> {
@@ -142,7 +144,10 @@ async function* gunzip(input: AsyncIterable<Uint8Array>, advice: string): AsyncG
   if (stream.bytesWritten < unpaddedBytes) throw damaged('other bytes follow it')
 }
 
-/** @param waitMs how long to wait for more once the first bytes have come; null for no limit */
+/**
+ * Reads ahead about START_BYTES. The read that is pending at that point, `next`, is handed on to `chunks`, so no byte is lost.
+ * @param waitMs how long to wait for more once the first bytes have come; null for no limit
+ */
 async function peekStart(input: AsyncGenerator<Uint8Array>, waitMs: number | null): Promise<PeekedBytes> {
   const parts: Uint8Array[] = []
   const timeout = deferred<null>()

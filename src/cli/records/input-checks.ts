@@ -181,6 +181,7 @@ function findBinary(
   const bom = detectBom(start)
   if (bom === null && looksLikeUtf16(start))
     return 'the input looks like UTF-16 without a byte-order mark; save it as UTF-8, or use --input bytes to store it as it is'
+  // Lines of text may have NUL bytes if the user has asked for text, pipes the input in, or separates with NUL.
   const mayHaveNul =
     form === 'text' &&
     (givenForm !== undefined || file === undefined || delimiter.includes(0) || keySeparator?.includes(0))
@@ -217,6 +218,7 @@ export async function* refusingWrongSeparator(input: InputRecords, options: Inpu
   for await (const records of input) {
     for (const { line, bytes, record } of records) {
       if (record === null || bytes === 0) continue
+      // If the value is the whole line, the line had no separator.
       if (bytes === (record.value?.length ?? 0)) keylessCount++
       else hasKeys = true
       if (options.form !== 'bytes' && record.key && isSplitValue(record.key as Uint8Array))

@@ -53,6 +53,12 @@ export async function* jsonValues(
   yield reader.end()
 }
 
+/**
+ * Has three modes, and never returns to an earlier one:
+ * - JSON Lines: only `#lineSplitter` is set, and each line is a value.
+ * - Multi-line JSON that began on some line: both splitters are set, and the lines are fed to `#multilineSplitter`.
+ * - An array from the first byte: only `#multilineSplitter` is set, so a line may have any length.
+ */
 class JsonInput {
   readonly #valueMaxBytes: number
   readonly #arrayStart: RegExp
@@ -103,6 +109,7 @@ class JsonInput {
     return values
   }
 
+  /** `bytes` is null for a line that is too long. */
   #readLine(bytes: Uint8Array | null): JsonValue[] {
     const line = ++this.#lineNumber
     if (this.#multilineSplitter === null && bytes !== null) {
@@ -134,6 +141,7 @@ class JsonInput {
 class JsonSplitter {
   readonly #valueMaxBytes: number
   #lineNumber: number
+  /** null outside a top-level array. The brackets of that array do not count in `#nestingDepth`. */
   #topLevelArrayElementCount: number | null = null
   /** The line on which the current value started; null between values. */
   #valueStartLine: number | null = null
@@ -165,6 +173,7 @@ class JsonSplitter {
         this.#isAfterBackslash = !this.#isAfterBackslash && byte === BACKSLASH
         continue
       }
+      // An object or an array ends at its closing bracket, below. Any other value ends at the next separator.
       const isSeparator = byte === COMMA || byte === LF || byte === CLOSE_BRACKET
       if (this.#valueStartLine !== null && this.#nestingDepth === 0 && isSeparator)
         values.push(this.#finishValue(chunk.subarray(start, at)))

@@ -33,6 +33,7 @@ export const HISTORY_ADVICE =
   'Load the input into a new topic, or compare the topic with it and give --lines the numbers of the missing lines'
 
 export interface WantedLines {
+  /** Absent unless an earlier run has printed the list. */
   readonly check?: RunCheck | undefined
   /** Includes the lines in doubt. */
   readonly lines: Ranges
@@ -69,6 +70,7 @@ export class LineSelection {
   #firstFailed: InputCheck | null = null
   /** The indexes of the ranges in which a record has begun. */
   readonly #matched = new Set<number>()
+  /** The failed lines that are certainly not stored. `#unknown` has those in doubt. */
   readonly #unsent: [number, number][] = []
   readonly #unknown: [number, number][] = []
 
@@ -109,6 +111,7 @@ export class LineSelection {
     return taken
   }
 
+  /** Compares the checksum with the earlier run's, once: when the input reaches the line of that check. */
   #verify(nextLine: number): void {
     const { check } = this.#wanted
     if (check === undefined) return
@@ -164,7 +167,11 @@ export class LineSelection {
     if (path !== undefined) await writeFile(path, '{"isUsed":true}\n').catch(() => {})
   }
 
-  /** @param unknownRecords null if the next run cannot look up records */
+  /**
+   * What the next run must do: send the failed and the unread lines, and look up those in doubt. If it cannot look them up, they are
+   * returned as `unknownLines`, for the user to check.
+   * @param unknownRecords null if the next run cannot look up records
+   */
   async remaining(isAllRead: boolean, unknownRecords: UnknownRecords | null): Promise<RemainingLines> {
     // If the last record has failed, the input may have been cut within it.
     const hasRest =

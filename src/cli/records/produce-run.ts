@@ -85,6 +85,7 @@ export class ProduceRun {
   #onOutcome: (() => void) | null = null
   #hasSentTimer = false
   #hasSent = false
+  /** No more input is read. The records in the producer are still sent, unless `#hasGivenUp` is set too. */
   #isStopped = false
   #hasGivenUp = false
   #isPipedCopy = false
@@ -208,6 +209,7 @@ export class ProduceRun {
     return true
   }
 
+  /** Returns a promise only if the next record must wait for it. */
   #send(record: NonNullable<InputRecord['record']>, sent: SentRecord): Promise<void> | undefined {
     const { topic, partition = record.partition, producer, dependsOn, delayed, idSender } = this.#options
     const { key, value, headers, timestampMs } = record
@@ -216,6 +218,7 @@ export class ProduceRun {
     if (delayed) return this.#sendDelayed(message, delayed, sent)
     const settled: OnSettled = (error, receipt) => {
       if (receipt !== null) this.#tokenBuilder?.add(receipt)
+      // A null receipt tells it that the outcome is unknown.
       if (error?.definite !== true) this.#options.unknownRecords?.note(receipt)
       this.#recordOutcome(error, sent)
     }

@@ -36,6 +36,7 @@ export class QueueReader {
   #batch = { records: [] as ConsumerRecord[], written: deferred<void>() }
   #writing: Promise<void> = Promise.resolve()
   #failure: { readonly thrown: unknown } | null = null
+  // A record is taken when its handler starts, written when stdout has it, and confirmed when the queue has acknowledged its acceptance.
   #takenCount = 0
   #writtenCount = 0
   #confirmedCount = 0
@@ -110,6 +111,7 @@ export class QueueReader {
       return new Promise(() => {})
     this.#takenCount++
     const { records, written } = this.#batch
+    // The first record of a batch schedules its write. Later ones join it until the write begins.
     if (records.push(record) === 1)
       this.#writing = this.#writing.then(() => this.#write()).catch((thrown: unknown) => this.#fail(thrown))
     return written.promise
@@ -128,7 +130,8 @@ export class QueueReader {
   /** Returns when the command should end, and reports what holds it up until then. */
   async #watch(workers: readonly QueueWorker[], topics: readonly string[]): Promise<void> {
     const signal = AbortSignal.any([this.#stop.signal, this.#terminal.interrupted])
-    let quietSince: number | null = null
+    // The number of records taken at the previous check of the backlog; null if records were waiting then.
+    let takenWhenQuiet: number | null = null
     for (let seenCount = 0; !signal.aborted; ) {
       await delay(POLL_INTERVAL_MS, null, { signal }).catch(() => {})
       for (const { live, progressing, lastError } of workers.map((worker) => worker.health()))
@@ -140,11 +143,10 @@ export class QueueReader {
         if (signal.aborted || toVltavaError(thrown).retriable) return 'waiting'
         throw thrown
       })
-      // Active records may be on their way to this command, so they get another interval to arrive. `quietSince` is the number of records
-      // taken at the previous check, if no record was waiting then.
-      const hasEnded = state === 'empty' || (state === 'active' && quietSince === this.#takenCount)
+      // Active records may be on their way to this command, so they get another interval to arrive.
+      const hasEnded = state === 'empty' || (state === 'active' && takenWhenQuiet === this.#takenCount)
       if (hasEnded && this.#writtenCount === this.#takenCount) return
-      quietSince = state === 'waiting' ? null : seenCount
+      takenWhenQuiet = state === 'waiting' ? null : seenCount
     }
   }
 

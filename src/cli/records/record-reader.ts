@@ -13,7 +13,7 @@ import { RecordSplitter, splitKey } from './record-splitter.ts'
 /** Allows for the worst-case JSON encoding of the largest record: six bytes per control character, plus the field names. */
 const JSON_LINE_MAX_BYTES = 6 * BATCH_ABSOLUTE_MAX_BYTES + 1024 * 1024
 
-/** The values of --input. */
+/** The values of --input. `objects` is any JSON, stored as the value; `json` is a whole record as `consume --json` prints it. */
 export type InputForm = 'text' | 'csv' | 'objects' | 'json' | 'bytes' | 'whole'
 
 export interface ReaderOptions extends FieldOptions {
@@ -112,7 +112,7 @@ export function locationOf({ line, element }: Pick<InputRecord, 'line' | 'elemen
   return element === undefined ? `line ${line}` : `line ${line}, array element ${element}`
 }
 
-/** Returns null for a line that is skipped, such as a blank one in JSON input. */
+/** `bytes` is null for a line that is too long. Returns null for a line that is skipped, such as a blank one in JSON input. */
 function readRecord(bytes: Uint8Array | null, line: number, options: ReaderOptions): InputRecord | null {
   const { form } = options
   if (bytes === null) {

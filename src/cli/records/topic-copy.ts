@@ -40,6 +40,7 @@ export async function* placedInCopy(input: InputRecords, copy: Copy): InputRecor
     const placed: InputRecord[] = []
     for (const read of records) {
       const { record, sourceTopic } = read
+      // It begins as the partition in the source. Undefined leaves the choice to the producer, which hashes the key.
       let partition = record?.partition
       if (!record?.key) {
         // Records without a key that shared a partition go on sharing one, and so keep their order.
@@ -127,7 +128,9 @@ const WINDOW_MAX_BYTES = 8 * 1024 * 1024
 
 /** What the next record of a key waits for. Appends and plain records travel separately, and could overtake each other. */
 interface KeyOrder {
+  /** The key's last append. The producer itself keeps plain records in order. */
   readonly beforePlain: Promise<void>
+  /** All earlier records of the key. */
   readonly beforeAppend: Promise<unknown>
 }
 

@@ -35,6 +35,10 @@ interface Candidate {
   readonly timestampMs: number
 }
 
+/**
+ * Plays both parts. To continue an earlier run, `lookUp` reads the candidates, and `isStored` matches each line against them. For the next
+ * run, `note` follows the outcomes, and `doubtAbout` returns the offsets to search.
+ */
 export class UnknownRecords {
   readonly #topic: TopicDescription
   /** For each partition, the offset after the last record that is known to be no record in doubt. A partition added during the run can leave holes. */
@@ -43,7 +47,7 @@ export class UnknownRecords {
   readonly #gaps: (readonly [PartitionIndex, first: Offset, last: Offset])[] = []
   #hasUnknown = false
   #earlierLines: Ranges = []
-  /** Each stands for one line at most. */
+  /** The records that `lookUp` has read. Each stands for one line at most, and is removed when that line is found. */
   readonly #candidates = new Set<Candidate>()
   /** A line may fix its record's partition, its timestamp, both or neither. For each of these, the candidates by what must match. */
   readonly #indexes = new Map<string, Map<string, Candidate[]>>()
@@ -66,7 +70,10 @@ export class UnknownRecords {
     this.#nextOffsets[partition] = offset + 1
   }
 
-  /** @param lines those that this run has left in doubt, and those of the earlier run that it has not reached */
+  /**
+   * Such a record can be after the last acknowledged offset, in a gap between acknowledgements, or among the remaining candidates.
+   * @param lines those that this run has left in doubt, and those of the earlier run that it has not reached
+   */
   doubtAbout(lines: Ranges): Doubt {
     const offsets = Array.from(this.#nextOffsets, (next = 0): [Offset, Offset][] => [[next, Infinity]])
     for (const [partition, first, last] of this.#gaps) offsets[partition]!.push([first, last])
@@ -151,6 +158,7 @@ async function settledLogs(
   client: Client,
   topic: string,
 ): Promise<ReadonlyMap<PartitionIndex, { readonly start: Offset; readonly end: Offset }>> {
+  // With the default isolation, read_committed, `highWatermark` stops before the oldest open transaction.
   const list = () => client.admin.listOffsets({ topic })
   const first = await list()
   for (let logs = first, polls = 0; polls < COMMIT_POLLS_MAX; logs = await list(), polls++) {

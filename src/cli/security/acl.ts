@@ -287,6 +287,7 @@ function principalFilters(
   )
 }
 
+/** With --resource-pattern-type, names are taken as written. Without it, a trailing * makes a prefix, and other names get `fallback`. */
 function resourceFilters(options: AclOptions, fallback: 'literal' | 'match'): readonly AclFilter[] {
   const { resourcePatternType: type } = options
   const pattern =

@@ -122,6 +122,10 @@ async function profileFromOptions(options: AddOptions, terminal: Terminal): Prom
   return withAbsolutePaths({ ...tls, ...(await credentials(options, terminal)), bootstrap }, process.cwd())
 }
 
+/**
+ * Validates the credentials as a command would, and returns the fields to save. A file is saved by its path. A password from standard
+ * input, the environment or a pipe is saved itself.
+ */
 async function credentials(options: AddOptions, terminal: Terminal): Promise<ProfileFields> {
   const user = options.user ?? envVar(terminal, 'VLTAVA_USER')
   const otherSecret = options.passwordFile ?? options.tokenFile ?? options.clusterSecretFile
@@ -131,7 +135,7 @@ async function credentials(options: AddOptions, terminal: Terminal): Promise<Pro
   const passwordFile =
     piped === undefined ? (options.passwordFile ?? envVar(terminal, 'VLTAVA_PASSWORD_FILE')) : undefined
   const password = piped ?? envVar(terminal, 'VLTAVA_PASSWORD')
-  // A user may be saved without a password, which each command then takes from the environment.
+  // A user may be saved without a password, which each command then takes from the environment. A stand-in passes the validation.
   const standIn = user === undefined ? undefined : 'not saved'
   const env = { ...terminal.env, VLTAVA_PASSWORD: password ?? standIn, VLTAVA_PASSWORD_FILE: passwordFile }
   const auth = await resolveAuth(options, { ...terminal, env })

@@ -83,6 +83,7 @@ export class DemoScenarioCluster {
   awaitedCondition: string | null = null
   readonly #clock: ClockExcludingEventLoopStalls
   readonly #print: PrintLines
+  /** Has "3 1" once node 3 has logged that it cannot reach broker 1. */
   readonly #unreachablePairs: ReadonlySet<string>
   readonly #downBrokers = new Set<NodeId>()
   readonly #externalClients: Client[] = []
@@ -150,7 +151,10 @@ export class DemoScenarioCluster {
     return this.#topic
   }
 
-  /** Prints one step of the timeline. Unless `cells` are given, its columns show the records in each broker's log. */
+  /**
+   * Prints one step of the timeline. Unless `cells` are given, its columns show the records in each broker's log, in parentheses if the
+   * broker is down, and with a * if it acts as a leader.
+   */
   narrate(text: string, cells?: readonly string[]): void {
     this.#closeController.signal.throwIfAborted()
     const topic = this.#topic!
@@ -182,7 +186,7 @@ export class DemoScenarioCluster {
     return this.waitUntil(`brokers ${ids.join(', ')} agree`, () => this.#topic!.areInSync(ids))
   }
 
-  /** Waits only to make a fault visible in the printed times. No check may depend on the duration. */
+  /** Rejects when the stage closes. A story may use it to poll, or to make a fault visible, but no check may depend on the duration. */
   sleep(ms: number): Promise<void> {
     return delay(ms, undefined, { signal: this.#closeController.signal })
   }

@@ -121,6 +121,7 @@ export function applyProfile(
   const variable = (name: string): string | undefined =>
     chosenBy === '--profile' ? undefined : envVar(terminal, name)
   const { user, tokenFile, clusterSecretFile } = flags
+  // The login that the flags name, or else the variables. It replaces the profile's, unless it is empty or names the same user.
   const given: ProfileFields =
     (user ?? tokenFile ?? clusterSecretFile) === undefined
       ? { user: variable('VLTAVA_USER'), tokenFile: variable('VLTAVA_TOKEN_FILE') }

@@ -96,6 +96,7 @@ function addArgumentOption(command: Command, flags: string): void {
   }
 }
 
+/** Wraps the command's parser. If the first unknown option, or a word in the place of a subcommand, has an advice, it throws that. */
 function refuse(command: Command, adviceByWord: ReadonlyMap<string, string>): void {
   const parse = command.parseOptions.bind(command)
   command.parseOptions = (args) => {

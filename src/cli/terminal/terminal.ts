@@ -11,7 +11,10 @@ export interface Terminal {
   readonly isErrorTty: boolean
   readonly isInputTty: boolean
   readonly env: Readonly<Record<string, string | undefined>>
-  /** Aborted by a termination signal. A second signal exits immediately, unless `requireGracefulStop` was called. */
+  /**
+   * Aborted by a termination signal, and when stdout fails or its reader goes away. A signal after that exits immediately, unless
+   * `requireGracefulStop` was called.
+   */
   readonly interrupted: AbortSignal
   /** For commands that must finish their cleanup, such as those that run nodes: disables the immediate exit on a second signal. */
   readonly requireGracefulStop: RequireGracefulStop

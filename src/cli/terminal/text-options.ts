@@ -58,10 +58,10 @@ const START_POSITION_ALIASES: Readonly<Record<string, 'beginning' | 'end'>> = {
 
 /** Parses beginning | end | <offset> | -<last N> | @<time>. A relative time counts back from `nowMs`. */
 export function parseFrom(text: string, nowMs: number, option = '--from'): StartPosition {
-  const end = Object.hasOwn(START_POSITION_ALIASES, text.toLowerCase())
+  const alias = Object.hasOwn(START_POSITION_ALIASES, text.toLowerCase())
     ? START_POSITION_ALIASES[text.toLowerCase()]
     : undefined
-  if (end !== undefined) return end
+  if (alias !== undefined) return alias
   if (/^\d+$/.test(text) && Number.isSafeInteger(Number(text))) return { offset: Number(text) }
   if (/^-\d+$/.test(text) && Number.isSafeInteger(Number(text)) && text !== '-0')
     return { last: -Number(text) }

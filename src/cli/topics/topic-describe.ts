@@ -226,7 +226,7 @@ function inPlaceNote({ name, partitions }: TopicDescription): string {
   return `${inPlaceText({ topic: name, state, sizeBytes })}\n`
 }
 
-/** One row per follower that lags or is not in the ISR. Standbys are left out, because `vltava standby status` shows them. */
+/** One row per follower that lags or is not in the ISR. The first state is the leader's. Standbys have `vltava standby status`. */
 function lagTable({ partitions }: TopicDescription): string {
   const rows = partitions.flatMap(({ partition, replicas, replicaStates }) =>
     replicaStates

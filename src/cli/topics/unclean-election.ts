@@ -35,6 +35,10 @@ const STATE_TEXTS: Readonly<Partial<Record<ReplicaInElection['state'], string>>>
   unreadable: 'its log does not open',
 }
 
+/**
+ * Prints the plans, and then carries them out. Without --yes, it asks for confirmation only with --all on a terminal and without --json,
+ * and otherwise throws a UsageError. If --all finds nothing to elect, it needs no confirmation.
+ */
 export async function electUncleanly(
   admin: Admin,
   options: UncleanElectionOptions,
