@@ -69,6 +69,7 @@ export class Client {
   #sharedProducer: Producer | null = null
   /** Stays true until group consumers and transactions have ended, because their callbacks may still use the client. */
   #isOpen = true
+  /** Set as soon as `close` is called. From then on, no group consumer or queue worker may start, even while `#isOpen` is still true. */
   #closing: Promise<void> | null = null
 
   /** Internal; use `createClient()`. */
@@ -286,6 +287,9 @@ export class Client {
     return consumer
   }
 
+  /**
+   * Group consumers and queue workers close first, outside `timeoutMs`. Transactions then end, and the flushes get the time that is left.
+   */
   async #close(timeoutMs: number): Promise<void> {
     if (this.#groupConsumers.size > 0) await Promise.all([...this.#groupConsumers].map((one) => one.close()))
     const { clock } = this.#context.environment

@@ -143,7 +143,8 @@ export async function fetchAllPages<Entry>(
 }
 
 /**
- * Runs an optional part of a call, which must not use up its time. The signal aborts after `timeoutMs`, or with the call.
+ * Runs an optional part of a call, which must not use up its time. The signal aborts after `timeoutMs`, with the call, or when the
+ * part has ended.
  * @returns the result, or why there is none
  * @throws VltavaError ABORTED, CLOSED
  */

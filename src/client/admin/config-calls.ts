@@ -138,6 +138,7 @@ export async function changeConfigs(
  * @throws VltavaError INVALID_CONFIG if the index was refused or cancelled; KEY_INDEX_LOADING at the deadline
  */
 function awaitKeyCheck(call: Call, name: string): Promise<void> {
+  // A returned error is retried until the deadline, and a thrown one ends the wait.
   return call.retry<void>(async () => {
     const found = await fetchTopic(call, name).catch(toVltavaError)
     if (found instanceof VltavaError) return found.code === 'TOPIC_AUTHORIZATION_FAILED' ? undefined : found
@@ -179,6 +180,7 @@ export async function fetchGroupConfigs(
     })
     for (const { groupId, configs } of groups)
       all.set(groupId, new Map(configs.map(({ name, value }) => [name, value])))
+    // Only a full page has this entry, so a shorter one ends the loop.
     after = groups[GROUP_CONFIGS_PAGE_MAX - 1]?.groupId
   }
   return all

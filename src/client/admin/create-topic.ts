@@ -315,7 +315,7 @@ export function unwantedDeletions(
   const acceptsCompaction =
     wanted[POLICY] === undefined ? policy.isDefault : hasPolicy(wanted[POLICY], 'compact')
   if (acceptsCompaction || !hasPolicy(policy.value, 'compact')) return limits
-  // Adding `delete` would put limits into effect that the topic ignores so far.
+  // Adding `delete` would put limits into effect that the topic ignores so far, so such a topic needs the empty policy.
   return [{ ...policy, needed: deletes ? 'delete' : '' }, ...limits]
 }
 

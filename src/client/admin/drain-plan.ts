@@ -97,7 +97,13 @@ export function waitingMoves(ongoing: readonly OngoingReassignment[]): readonly 
   )
 }
 
-/** Sorts the drained broker's partitions by what they need, and counts the shares as they are once the moves in progress have ended. */
+/**
+ * Counts the shares as they are once the moves in progress have ended, and sorts the drained broker's partitions. The first match decides:
+ * - `stuck` if the partition is offline.
+ * - `underWay` if a move in progress takes it off the broker, or only adds replicas and is about to end.
+ * - `stuck` if it has another move in progress, and the drained broker is alive.
+ * - Otherwise `leaving`: the drain must move it.
+ */
 function surveyPartitions(input: DrainInput): {
   readonly leaving: readonly Leaving[]
   readonly shares: Shares
@@ -178,6 +184,7 @@ function replacements(
   for (const one of leaving.toSorted((a, b) => isEarly(b) - isEarly(a) || b.bytes - a.bytes)) {
     const { topic, replicas, observers, move } = one
     const bytes = isCoordinatorTopic(topic) ? 0 : one.bytes
+    // The candidates narrow in turn: those that may take a replica, those with room, the best spread, and the least shortage of space.
     const able = open.filter(
       (id) => !replicas.includes(id) && !move?.original.includes(id) && freeSlotsOf(id) > 0,
     )

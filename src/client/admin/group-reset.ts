@@ -169,6 +169,7 @@ async function countShifts(
     const result = results.get(reset.partition)!
     if (result instanceof VltavaError || result.counted === undefined) return reset
     const { offset, records, isComplete } = result.counted
+    // If the leader stopped counting at `offset`, each offset after it counts as a record.
     const count = records + (isComplete ? 0 : ranges.get(reset.partition)!.untilOffset - offset)
     return { ...reset, shift: reset.shift < 0 ? 0 - count : count, isShiftExact: isComplete }
   })
@@ -193,6 +194,7 @@ async function withMeasuredLags(
   return plan.map((one, i) => ({ ...one, lag: measured.lags[i]?.lag ?? one.lag }))
 }
 
+/** `lag` and `shift` are only differences of offsets here. `withMeasuredLags` and `withCountedShifts` refine them. */
 async function planTopicOffsetResets(
   call: Call,
   topic: string,
@@ -235,6 +237,7 @@ async function findPositions(
   partitions: readonly PartitionIndex[],
   to: StartPosition,
 ): Promise<readonly Target[]> {
+  // Null for an explicit offset, which needs only the bounds of the log.
   const spec = toOffsetSpec(to)
   // A reset to the end stops before the oldest open transaction, whose records would otherwise be skipped. An explicit offset may lie after
   // that, because it is valid for a group that reads uncommitted records.
@@ -254,6 +257,7 @@ async function findPositions(
   })
 }
 
+/** The leaders walk `by` records from each offset, backwards if it is negative, and return where they arrive as `counted.offset`. */
 async function findShifted(
   call: Call,
   topic: string,

@@ -142,6 +142,7 @@ async function fetchLastStableOffset(call: Call, { topic, partition }: TopicPart
       return new Map([[partition, { type: 'latest' as const }]])
     },
   })
+  // With read_committed, this field is the last stable offset.
   return offsets.get(partition)!.highWatermark
 }
 

@@ -169,7 +169,10 @@ export class TimerAdmin {
   }
 }
 
-/** Empty before the first delayed record. Throws if ACLs hide them, or if the target topic is hidden or missing. */
+/**
+ * The partitions of the timer topic; empty before the first delayed record. Throws any error of the `target` topic, and an error of the
+ * timer topic that is retriable or comes from ACLs.
+ */
 export async function timerPartitions(call: Call, target: string | null): Promise<readonly PartitionIndex[]> {
   const { topics } = await freshestMetadata(call, target === null ? [TIMERS_TOPIC] : [target, TIMERS_TOPIC])
   for (const topic of topics) {

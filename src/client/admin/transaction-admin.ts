@@ -290,7 +290,7 @@ async function sendAbort(
   }
 }
 
-/** Repeats the request at all brokers that may lead until each has responded. */
+/** Sends the request to all brokers that may lead. It repeats the whole round until all respond in one, and `isComplete` accepts that. */
 function askAllBrokers<Request, Response>(
   call: Call,
   api: Api<Request, Response>,

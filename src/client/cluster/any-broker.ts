@@ -96,9 +96,9 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
   }
 
   /**
-   * Tries brokers until one succeeds or returns a non-retriable error: first those with an open connection, then other known
-   * brokers, then the bootstrap servers, and last those in reconnect backoff. A standby is beyond a link that may stall, so
-   * it is tried only if no other broker responds.
+   * Tries brokers until one succeeds or returns a non-retriable error. `#brokersInTryOrder` has the order, which begins with open
+   * connections and ends with standbys and silent addresses. A standby is beyond a link that may stall, so it is skipped once another
+   * broker has responded with anything but BROKER_FENCED.
    * @throws VltavaError the last broker's error. If none was reached: BOOTSTRAP_UNREACHABLE, or CONNECTION_FAILED once the
    * cluster is known, listing each address and its error. UNSUPPORTED_VERSION from a handshake takes the place of the first, and of the
    * second if every address gave it.
@@ -135,9 +135,8 @@ export class AnyBrokerSender<C extends RequestChannel = Connection> {
         if (isFromBroker) brokerError = error
         failures.set(address.url, error)
         if (isStandby) continue
-        // Once an ordinary broker has responded, even with an error, the standbys are skipped. BROKER_FENCED does not count: with it, a
-        // broker that is cut off or starting sends its clients to any other. An attempt without a response marks the address as silent if
-        // it has taken at least SILENCE_MIN_MS.
+        // BROKER_FENCED does not count as a response: with it, a broker that is cut off or starting sends its clients to any other. An
+        // attempt without a response marks the address as silent if it has taken at least SILENCE_MIN_MS, or all the time that was left.
         if (isConnected && !NO_RESPONSE.has(error.code))
           hasOrdinaryResponse ||= error.code !== 'BROKER_FENCED'
         else if (args.deadlineMs - clock.monotonicMs() <= Math.max(0, remainingMs - SILENCE_MIN_MS))

@@ -56,6 +56,7 @@ export interface Attempt<Target = unknown> {
   /** Do not send a change directly on this connection. It must go through `send`, or the call does not learn of it. */
   readonly connection: Connection
   readonly timeoutMs: number
+  /** What the route has looked up, such as the topic id and leader epoch of `toLeader`; null if it has nothing. */
   readonly target: Target
   /** Whether an earlier attempt reached a broker. */
   readonly isRetry: boolean
@@ -250,6 +251,10 @@ export class Call {
     return this.deadlineMs - this.context.environment.clock.monotonicMs()
   }
 
+  /**
+   * Runs one attempt and keeps the count of changes. The attempt's first change counts as unconfirmed until the attempt succeeds, or is
+   * refused with a `definite` error. After any other failure it stays unconfirmed for the rest of the call.
+   */
   async #attempt<Target, T>(
     attempt: Omit<Attempt<Target>, 'send'>,
     exchange: (attempt: Attempt<Target>) => Promise<T>,
@@ -357,7 +362,7 @@ export function dial({ context, abort }: Call, broker: BrokerAddress): Promise<C
   return abort.step(() => context.connections.dial(broker))
 }
 
-/** Fetches metadata of these topics (null: all) that is no older than any seen before. */
+/** Fetches metadata of these topics (null: all) that is no older than any seen before. It caches the brokers, but none of the topics. */
 export async function fetchMetadata(
   call: Call,
   topics: readonly string[] | null,
@@ -383,6 +388,7 @@ export interface TopicSnapshot {
 /** Fetches a topic's latest metadata. Throws UNKNOWN_TOPIC_OR_PARTITION after UNKNOWN_TOPIC_WAIT_MS. */
 export function fetchTopic(call: Call, name: string, options?: MetadataOptions): Promise<TopicSnapshot> {
   const { clock } = call.context.environment
+  // A view of its own, because the client's view caches only the topics that are retained (metadata-cache.ts).
   const view = new ClusterView()
   const attempt = async (): Promise<TopicSnapshot | VltavaError> => {
     view.applyResponse(

@@ -1,4 +1,5 @@
-// Authenticates a client's connections, and re-authenticates before tokens expire.
+// Authenticates a client's connections, with SCRAM or a token. If a function provides the token, each connection also authenticates again
+// before its token expires. A fixed token is never renewed.
 
 import { deferred } from '../../base/async/promises.ts'
 import type { Timer } from '../../base/clock.ts'

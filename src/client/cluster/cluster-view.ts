@@ -301,6 +301,7 @@ function checkTopicMetadata(topic: TopicMetadata): void {
   )
 }
 
+/** A partition keeps its cached leader if that has the later epoch, as after a notification that has overtaken the response. */
 function toTopicView(
   response: TopicMetadata,
   known: TopicView | undefined,

@@ -23,6 +23,7 @@ import { retryDelayMs } from './retry.ts'
 interface PoolEntry {
   readonly url: string
   connection: Connection | null
+  /** The node that was last found at this address; it stays set after the connection has closed. */
   nodeId: NodeId | null
   /** The cluster id and the number of forced recoveries that the last node at this address reported. */
   history: Pick<HelloResponse, 'clusterId' | 'recoveryCount'> | null
@@ -65,6 +66,7 @@ export class Connections {
     this.#backoffSleeper = new InterruptibleSleep(environment.clock)
   }
 
+  /** An open connection to the broker, even one made at another address, such as a bootstrap server's; otherwise null. */
   connectedTo(address: BrokerAddress): Connection | null {
     const { url, brokerId } = address
     const direct = this.#entries.get(url)
@@ -171,6 +173,10 @@ export class Connections {
     }
   }
 
+  /**
+   * Connects and logs in, and refuses an unusable node. If the node reports a new forced recovery, the connections to the nodes that have
+   * missed it are closed.
+   */
   async #open(entry: PoolEntry, signal: AbortSignal): Promise<OpenedConnection> {
     const { clock, log, transport } = this.#environment
     const logIn = this.#login === null ? undefined : await this.#login.prepare()

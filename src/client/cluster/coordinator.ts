@@ -39,8 +39,9 @@ export class Coordinator implements Route {
   readonly #backoffSleeper: InterruptibleSleep
   readonly #inFlightRejectCallbacks = new Set<(error: VltavaError) => void>()
   #currentCoordinator: CoordinatorInfo | null = null
+  /** Set after a failure. The old coordinator stays known meanwhile, so that `#adoptIfNewer` can compare epochs with it. */
   #needsLookup = false
-  /** Brokers that recently failed as coordinator; find-coordinator tries them last. */
+  /** Has the broker that last failed as coordinator, which the lookup asks last. */
   #failedBrokers: ReadonlySet<NodeId> = new Set()
 
   /** @param key the group id or transactional id */

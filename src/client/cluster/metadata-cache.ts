@@ -1,7 +1,7 @@
 // Keeps the client's metadata fresh: refreshes it on demand, applies the notifications that brokers push, and notifies listeners.
 // It caches only the topics that are in use, from `retain` to `release`. At most one request is in flight. A newly used topic is requested
-// at once, unless requests are failing. Other refreshes wait for a backoff, which grows with failures and with responses that change
-// nothing.
+// at once, unless requests are failing, and a request that may have missed a change is repeated at once. Other refreshes wait for a
+// backoff, which grows with failures and with responses that change nothing.
 
 import { ProcessFreezeDetector } from '../../base/async/deadlines.ts'
 import type { Timer } from '../../base/clock.ts'
@@ -34,7 +34,9 @@ export class MetadataCache {
   /** The changes of uncached topics that were announced during the refresh in flight. Its response may be older than they are. */
   readonly #uncachedChanges = new Map<TopicId, MetadataOffset>()
   #isRefreshInFlight = false
-  /** Set if the metadata request in flight omits a newly used topic or predates a known change. */
+  /**
+   * Set if the request in flight omits a newly used topic or predates a known change. If it succeeds, the next follows without a backoff.
+   */
   #needsAnotherRefresh = false
   /** The topics of the next request; null for all that are in use. Asking for all each time would cost the square of their number. */
   #wantedTopics: Set<string> | null = new Set()
@@ -257,6 +259,7 @@ export class MetadataCache {
     const hasChanged = this.view.applyResponse(response, clock.monotonicMs(), (name) =>
       this.#topicRefCounts.has(name),
     )
+    // A topic that this response has brought into the cache is requested again if a newer change was announced meanwhile.
     for (const [topicId, metadataOffset] of this.#uncachedChanges) {
       const name = this.view.topicById(topicId)?.name
       if (metadataOffset > response.metadataOffset && name !== undefined) this.#requestNewerMetadata(name)

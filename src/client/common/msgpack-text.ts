@@ -143,6 +143,7 @@ class JsonPrinter {
     return bytes && Number(toUnsigned(bytes))
   }
 
+  /** Returns null beyond the end of the bytes. It then sets `isTruncated` if the whole value would have had them. */
   #take(length: number): Uint8Array | null {
     this.position += length
     if (this.position <= this.#bytes.length)

@@ -1,5 +1,5 @@
 // Argument validation for the public API. An option table defines the type, default and allowed values of each option of a call.
-// Option names are Kafka's in camelCase, with the unit last. The annotations let bundlers drop the options that nothing uses.
+// Option names are Kafka's in camelCase, with the unit last. The NO_SIDE_EFFECTS annotations let bundlers drop unused options.
 
 import { isDate, isRegExp, isUint8Array } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -69,7 +69,7 @@ export function recordToJson(record: ConsumerRecord, codecs: Pick<JsonCodecs, 't
   }
 }
 
-/** A record to produce, parsed from a JSON line. Missing fields are undefined. */
+/** A record to produce, parsed from a JSON line. A missing key is null, and other missing fields are undefined. */
 export interface RecordFromJson {
   readonly key: Uint8Array | null
   readonly value: Uint8Array | null

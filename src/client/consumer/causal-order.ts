@@ -1,7 +1,7 @@
 // Implements the consumer option `causal`. A record can name records of other partitions in its `dependsOn` header. A fetched batch is
 // split at the first record whose dependencies the consumer has not delivered yet, and its partition is *blocked* until it has. The
 // consumer gives up on a dependency that was lost, is part of a cycle, or makes no progress for `causalWaitMs`. It then reports
-// DEPENDENCY_NOT_MET, and delivers the record anyway.
+// DEPENDENCY_NOT_MET, and delivers the record anyway. It does the same if the header is unreadable.
 
 import { WakeTimer } from '../../base/async/deadlines.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
@@ -58,8 +58,9 @@ export class CausalOrder {
   }
 
   /**
-   * Returns the records before the first with an unmet dependency. Even if there are none, the result may skip offsets removed by
-   * compaction. `open` decompresses the batch.
+   * Returns the records before the first with an unmet dependency. Only the first record of a call can block the partition. A later one
+   * just ends the result, and is the first of the next call. A result without records may still skip offsets removed by compaction. `open`
+   * decompresses the batch.
    */
   next(
     { state, batch }: DequeuedBatch,

@@ -181,7 +181,7 @@ const REQUEST_TIMEOUT_MS = 5_000
 
 /**
  * Polls the lag of the followers that a consumer fetches from. It queries the leaders, because an isolated follower believes that it is up
- * to date.
+ * to date. Without a response, `updateLag([])` makes the lag unknown.
  */
 export class ReplicaLagPoller {
   readonly #context: ClientContext

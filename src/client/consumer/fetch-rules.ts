@@ -148,7 +148,7 @@ export class PollBackoff {
   }
 }
 
-/** A filtered response skips the records of other keys with an empty batch. */
+/** Whether each partition has no batch and no error, or only an empty batch that skips the records of other keys up to its end. */
 function isIdleResponse(partitions: Partitions, payload: Uint8Array): boolean {
   let end = 0
   return partitions.every(({ error, batchesBytes, highWatermark }) => {

@@ -1,6 +1,7 @@
 // Fetches the records of one consumer into its buffer, with one fetch session per broker for all of its topics. Each run of the loop plans
 // every topic (topic-fetch.ts), merges the plans by broker, and sends the fetches that the buffer has space for. After a response,
-// `onProgress` wakes whoever reads the buffer. The top of typed/workers/worker.ts follows a record from here to its handler.
+// `onProgress` wakes whoever reads the buffer: consumer.ts, or groups/assignment.ts, which wakes the loop or the handler scheduler of a
+// group consumer. The top of typed/workers/worker.ts follows a record from here to its handler.
 //
 // The buffer's limit is `maxBufferedBytes`. A fetch in flight *reserves* its byte limit there. Its response can still be larger, because a
 // broker returns the first batch whatever its size. A fetch can also grant the broker a *window*: bytes that the broker may *push* as
@@ -78,6 +79,7 @@ export class Fetcher {
   readonly #fetchesInFlight = new Set<FetchInFlight>()
   readonly #sessions = new Map<NodeId, FetchSessionHandler>()
   #loop: WorkLoop | null = null
+  /** The id of the sessions at all brokers; null to fetch without a session, as with the option `keys`. */
   #sessionId: number | null = null
   #startedAtMs = 0
 
@@ -158,6 +160,7 @@ export class Fetcher {
     // A user-supplied logger may have closed the consumer during planning.
     if (this.#loop === null) return
     for (const plans of byBroker.values()) this.#sendPlannedFetches(plans)
+    // A session also needs a next fetch if it gains no partitions, to go on polling those that it has.
     for (const session of this.#sessions.values()) {
       if (!session.connection.isOpen) this.#dropSession(session)
       if (!session.connection.isOpen || !session.hasPartitions) continue
@@ -307,7 +310,7 @@ export class Fetcher {
       const { bufferedBytes } = subscription
       const limits = { ...options, maxBufferedBytes: budgets.topicLimitBytes(bufferedBytes) }
       // The topic's budget is divided into shares, one for each fetch that may be in flight, and passed on as `brokersCount`. A group
-      // member counts twice the brokers, so that half stays unreserved and a newly assigned partition need not wait for a long poll to end.
+      // member has two for each broker, so that half stays unreserved and a newly assigned partition need not wait for a long poll to end.
       const sharesCount = hasDynamicAssignment
         ? 2 * Math.max(1, brokersCount)
         : fetchesPerBroker * brokersCount
@@ -470,6 +473,7 @@ export class Fetcher {
     return bytes
   }
 
+  /** Passes each partition's result to its topic. `pauseUntilMs` delays the next request of the partitions whose request ends here. */
   #bufferResponse(
     session: FetchSessionHandler,
     matched: MatchedRequests,
@@ -577,14 +581,14 @@ function isResponseStillNeeded({ session, request }: FetchInFlight): boolean {
  */
 function causalFetchLimits(
   { maxBufferedBytes, maxPartitionBytes }: FetchOptions,
-  brokersCount: number,
+  sharesCount: number,
   partitionsCount: number,
 ): { readonly brokersCount: number; readonly maxPartitionBytes: number } {
-  // The limits of all partitions add up to about a quarter of the buffer. Doubling `brokersCount` halves each broker's share in
+  // The limits of all partitions add up to about a quarter of the buffer. Doubling the number of shares halves each share in
   // `nextFetchByteLimit`.
   const partBytes = Math.ceil(maxBufferedBytes / 4 / partitionsCount)
   return {
-    brokersCount: 2 * Math.max(1, brokersCount),
+    brokersCount: 2 * Math.max(1, sharesCount),
     maxPartitionBytes: Math.min(maxPartitionBytes, partBytes),
   }
 }
@@ -597,6 +601,7 @@ export function nextFetchByteLimit(buffer: {
   readonly maxBufferedBytes: number
   /** Bytes that are buffered or reserved by in-flight fetches. */
   readonly takenBytes: number
+  /** The number of equal shares. It can be a multiple of the number of brokers. */
   readonly brokersCount: number
   readonly maxBytes: number
   readonly maxPartitionBytes: number

@@ -1,6 +1,7 @@
-// The part of a consumer that hands records to the application. It decodes the batches that the Fetcher has buffered, delivers them record
-// by record or whole, round-robin over the topics, and advances each partition's position. With the consumer option `causal`, the
-// CausalOrder decides how much of a batch may be delivered.
+// The part of a consumer that hands records to the application. It decompresses the batches that the Fetcher has buffered, and delivers
+// them round-robin over the topics: record by record (`pollRecord`), whole (`pollBatch`), or several as one list (`pollRecords`). Each of
+// these advances each partition's position. With the consumer option `causal`, the CausalOrder decides how much of a batch may be
+// delivered.
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { isEmptyBatch, recordsCountOf } from '../../formats/record/batch-format.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -93,7 +94,7 @@ export class RecordDelivery {
       const current = this.#nextBatch()
       if (current === null) return null
       try {
-        const { slice, records } = this.#decodeBatch(current)
+        const { slice, records } = this.#openBatch(current)
         const { cpu } = this.#context.client.environment
         current.recordCursor = records === null ? new BatchCursor(slice, cpu) : cursorOver(records)
         current.nextOffset = slice.nextOffset
@@ -108,7 +109,7 @@ export class RecordDelivery {
       const current = this.#nextBatch()
       if (current === null) return null
       try {
-        const { slice, records } = this.#decodeBatch(current)
+        const { slice, records } = this.#openBatch(current)
         if (slice.nextOffset > slice.firstOffset) this.#advancePosition(current, slice.nextOffset)
         // With `causal`, a slice can have no records. It is skipped, unless it reaches the end of the partition, for which the
         // application's loop may be waiting.
@@ -219,6 +220,9 @@ export class RecordDelivery {
     return null
   }
 
+  /**
+   * Takes the topic's next deliverable batch. It moves the position past control batches and empty ones, except an empty one at the end.
+   */
   #dequeueBatch({ name, subscription }: TopicFetch, accepts?: PartitionFilter): DequeuedBatch | null {
     const causal = this.#causalOrder
     for (;;) {
@@ -234,7 +238,7 @@ export class RecordDelivery {
   }
 
   /** Decompresses the batch. The returned `records` is null unless the `causal` option has already required decoding them. */
-  #decodeBatch(current: CurrentBatch): {
+  #openBatch(current: CurrentBatch): {
     readonly slice: BatchSlice
     readonly records: readonly ConsumerRecord[] | null
   } {

@@ -120,7 +120,7 @@ export class SubscriptionState {
     this.#partitions.set(state.partition, state)
   }
 
-  /** Takes the next batch, round-robin over the partitions; null if only paused or blocked partitions have any. */
+  /** Takes the next batch, round-robin over the partitions; null if only paused, blocked or unaccepted ones have any. */
   take(accepts?: (state: PartitionState) => boolean): DequeuedBatch | null {
     const index = this.#partitionsWithBatches.findIndex(
       accepts === undefined ? isDeliverable : (one) => isDeliverable(one) && accepts(one),
@@ -304,7 +304,7 @@ export interface CausalDependencyWait {
   readonly sinceMs: number
   /** When the partition that holds the awaited record last advanced toward it. */
   lastProgressAtMs: number
-  /** The position of the partition that holds the awaited record, at the last check. */
+  /** The position of the partition that holds the awaited record, at the last check; -1 if unknown. */
   lastSeenAwaitedOffset: Offset
 }
 

@@ -61,12 +61,14 @@ export class TopicFetch {
   readonly subscription: SubscriptionState = new SubscriptionState()
   /** Identifies the topic in consistency tokens; null until its metadata arrives. */
   identity: TopicIdentity | null = null
+  /** How many brokers the partitions are read from, as of the last plan. The Fetcher divides the buffer by it. */
   brokersCount = 0
   readonly #context: ConsumerContext
   readonly #resolver: TopicResolver
   readonly #onProgress: () => void
   /** The partitions whose replica is known to have the records of the consistency token. */
   readonly #confirmedPartitions = new WeakSet<PartitionState>()
+  /** When each partition in `#failTruncated` began to wait for the confirmation of the membership. */
   readonly #divergedAtMs = new WeakMap<PartitionState, number>()
   /** Each paused partition's position, and since when it has held buffer space at that position. */
   readonly #pausedPositions = new WeakMap<
@@ -244,6 +246,7 @@ export class TopicFetch {
     this.#context.client.metadata.release(this.name)
   }
 
+  /** Returns the topic's metadata once the token is `valid`, and subscribes to new partitions; null until then, and after a fatal error. */
   #resolveTopic(nowMs: number): TopicView | null {
     if (this.#hasFailed) return null
     const { metadata } = this.#context.client

@@ -171,7 +171,7 @@ export class ReplayRun {
     }
   }
 
-  /** Stops at the limit, at a letter that has no destination, or at a single letter that is already done. */
+  /** Stops at the limit, and then sets `hasMore`. It stops with a `failure` at a letter that cannot be copied, or is already done. */
   async #planPage(letters: readonly DeadLetter[]): Promise<{ steps: Step[]; failure: VltavaError | null }> {
     const { letter: single, limit, action, again } = this.#plan
     const steps: Step[] = []
@@ -266,6 +266,7 @@ function advance(progress: PartitionProgress, steps: readonly Step[], nextOffset
     progress.reach(offset)
     if (source === null) continue
     const group = sourceProgressGroup(topic, source)
+    // The letter was done before, or stays pending, or is done by this call. Then an offset records that, or failing that a mark.
     if (!isPending) progress.pass(group, offset)
     else if (!isWanted) progress.leavePending(group)
     else if (!progress.finish(group, offset) && !progress.mark(letter)) staysPending = true

@@ -38,6 +38,7 @@ interface Wait extends Waiter {
   readonly args: WaitArguments
   readonly outcome: Deferred<void>
   timer: Timer
+  /** null while the wait still looks up its topic and targets. `lookupError` is the last error of that lookup. */
   watch: OffsetWatch | null
   lookupError: VltavaError | null
 }
@@ -118,7 +119,10 @@ export class GroupWaits {
     wait.watch.add(wait)
   }
 
-  /** Finds the topic's id, and the offset that the group must commit in each partition. It retries until the wait has ended. */
+  /**
+   * Finds the topic's id, and the offset that the group must commit in each partition. If the caller named no records (`targets` is null),
+   * those are the current ends. It retries temporary errors until the wait has ended.
+   */
   async #findTargets(wait: Wait): Promise<WaitTargets> {
     const { args } = wait
     for (;;) {

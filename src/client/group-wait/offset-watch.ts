@@ -61,7 +61,7 @@ export class OffsetWatch {
   #coveringPoll: Poll | null = null
   #pollsInFlight = 0
   #lastPollAtMs = 0
-  /** Consecutive polls that call for a backoff. */
+  /** Consecutive polls that failed, or came back early without progress. At 0, the next poll starts at once. */
   #backoffSteps = 0
   #isCheckingLag = false
   /** The error of the latest poll. */
@@ -85,7 +85,8 @@ export class OffsetWatch {
   add(waiter: Waiter): void {
     const { targets, isForEnd } = waiter
     const nowMs = this.#clock.monotonicMs()
-    // With nothing to wait for, one response still shows that the caller has access and that the group is not a queue.
+    // A wait for given records is never due, and a wait for the end is due at its first lag check. A wait without targets is due at once:
+    // one response still shows that the caller has access and that the group is not a queue.
     const dueMs = nowMs + (targets.length === 0 ? 0 : isForEnd ? LAG_CHECK_MIN_MS : Infinity)
     if (this.isIdle) this.lastError = null
     this.#waiters.set(waiter, { addedAtMs: nowMs, dueMs })

@@ -1,7 +1,8 @@
 // The partitions that a GroupConsumer owns. Adds them to and removes them from the Fetcher, delivers their records, and implements seek and
-// pause.
-// A "delivery" is one record or batch on its way through the application. A `take` method creates it, `startDelivery` says that the
+// pause. A "delivery" is one record or batch on its way through the application. A `take` method creates it, `startDelivery` says that the
 // application has it, and `endDelivery` says whether it was processed. Each OwnedPartition derives its offset to commit from that.
+// Loops and handlers pull their records. New records only notify `changeNotifier`, on which group-consumer.ts and handler-scheduler.ts
+// wait.
 import type { Timer } from '../../base/clock.ts'
 import type { EpochPosition } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
@@ -46,7 +47,7 @@ export class Assignment {
   #isConcurrent = false
   /** Incremented whenever a seek or a rebalance discards pending records. */
   revision = 0
-  #nextDeliverySequence = 0
+  #nextReadOrder = 0
   #isPausedByDefault = false
   /** The `topic/partition` names whose paused state is the opposite of `#isPausedByDefault`. They survive rebalances. */
   readonly #pauseOverrides = new Set<string>()
@@ -191,14 +192,14 @@ export class Assignment {
           continue
         }
       }
-      return owned.beginDelivery(record, record, this.#nextDeliverySequence++)
+      return owned.beginDelivery(record, record, this.#nextReadOrder++)
     }
     return null
   }
 
   /**
-   * The fast path of loops and handlers: ends the delivery as processed and starts it again with the next record of its batch.
-   * Returns false, with the delivery unchanged, at the end of the batch and after a seek, pause, commit or rebalance.
+   * The fast path of loops and handlers: ends the delivery as processed and starts it again with the next record of its fetched
+   * batch. Returns false, with the delivery unchanged, at the end of the batch and after a seek, pause, commit or rebalance.
    */
   advanceToNextRecord(delivery: PendingDelivery<ConsumerRecord | null>, nowMs: number): boolean {
     const { owned, pending } = delivery
@@ -217,7 +218,7 @@ export class Assignment {
     const owned = this.find(batch)!
     // A deferred seek waits until a certain record is read. Batches are not read record by record, so discard it.
     owned.deferredSeek = null
-    return owned.beginDelivery(batch, ConsumerBatch.startOf(batch), this.#nextDeliverySequence++)
+    return owned.beginDelivery(batch, ConsumerBatch.startOf(batch), this.#nextReadOrder++)
   }
 
   /** Takes consecutive records of a partition that has no unfinished ones. */
@@ -228,7 +229,7 @@ export class Assignment {
     )
     if (polled === null) return null
     const first = polled.records[0]!
-    return this.find(first)!.beginDelivery(polled, first, this.#nextDeliverySequence++)
+    return this.find(first)!.beginDelivery(polled, first, this.#nextReadOrder++)
   }
 
   startDelivery(delivery: PendingDelivery, nowMs: number): void {
@@ -361,7 +362,7 @@ export class Assignment {
     return this.#topics.get(topic)!.fetch.subscription
   }
 
-  /** Moves the fetch position to the target. Unfinished records below `keepBelow` are still processed, and the others are dropped. */
+  /** Moves the fetch position. Unfinished records below `keepBelow` are still processed, and the others are dropped; 0 drops all. */
   #seekTo(owned: OwnedPartition, target: EpochPosition, keepBelow: Offset): void {
     owned.dropPendingFrom(keepBelow)
     this.#subscription(owned).seek(owned.state, target)
@@ -370,7 +371,10 @@ export class Assignment {
     this.#onProgress()
   }
 
-  /** The highest offset being processed, even by a handler from before the partition was lost and reassigned. */
+  /**
+   * The highest offset being processed, even by a handler from before the partition was lost and reassigned. The record whose handler ended
+   * `run` counts too. -1 if there is none.
+   */
   #highestInFlightOffset(partition: OwnedPartition): Offset {
     const key = partitionKeyOf(partition)
     let highest = partition.handlerFailureOffset

@@ -95,6 +95,7 @@ export class ConsumerCoordinator {
     return committer instanceof ExactlyOnceCommitter ? committer : null
   }
 
+  /** True from the first `close` or `fail` on. `#hasClosed` follows once the partitions are released and the member has left. */
   get isClosing(): boolean {
     return this.#closePromise !== null
   }
@@ -242,6 +243,7 @@ export class ConsumerCoordinator {
     return offsets.add(tx, positions, 'reload')
   }
 
+  /** Checks that a commit may start, and marks `current` as processed. `tx` is null for a plain commit. */
   #beginCommit(current: PendingDelivery | null, tx: OpenTransaction | null): void {
     this.checkUsable()
     this.#member!.transactionalOffsets.requireNoOtherThan(tx)
@@ -457,6 +459,7 @@ class Rebalancer {
     await this.#runningRebalance
   }
 
+  /** Stops delivering the partitions that must go, and starts the loop of steps unless it is running. */
   #scheduleRebalance(): void {
     const { changeNotifier, fail } = this.#context
     for (const owned of this.#assignment.partitions()) {
@@ -477,6 +480,7 @@ class Rebalancer {
     this.#context.changeNotifier.notify()
   }
 
+  /** Starts the next step: lost partitions first, then revoked ones, then new ones. Returns null if nothing is left to do. */
   #startNextRevokeOrAssign(): Promise<unknown> | null {
     if (this.#lostPartitions.size > 0) {
       const lost = [...this.#lostPartitions]

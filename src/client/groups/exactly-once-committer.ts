@@ -166,6 +166,8 @@ export class ExactlyOnceCommitter {
     this.retryState = nextRetryState(this.retryState, error, clock.monotonicMs())
     this.#isCommitDue = true
     log.warn('transaction-failed', { group: options.group, code, detail })
+    // Each failure makes the next transaction smaller (`#commitOnce`). A refusal that no dead letter cures stops the worker once a
+    // transaction has one output at most.
     if (RELOAD_ERRORS.has(code)) this.#offsets.reloadPartitions()
     else if (refused.size > 0 && (isRefusedAgain || code === 'INVALID_TIMESTAMP'))
       return this.#deadLetter(refused)

@@ -43,6 +43,7 @@ interface HandlerFailure {
 
 /**
  * How a call of the handler ended.
+ * - `processed`: the handler has succeeded, or it has failed for good and the record is dead-lettered or erased.
  * - `unfinished`: the record is abandoned, and will be delivered again.
  * - `retry`: the task runs again after a backoff.
  * - `postponed`: a codec is unavailable, so the task runs again without using up an attempt.
@@ -66,6 +67,7 @@ export class HandlerScheduler {
   #failure: HandlerFailure | null = null
   /** Set when `run` begins to end, so that no failed call keeps retrying its dead letter. */
   #isStopped = false
+  /** Set later than `#isStopped`, when the wait for the running handlers is over. Their outcomes then no longer count. */
   #hasFinished = false
 
   constructor(
@@ -143,6 +145,7 @@ export class HandlerScheduler {
     await this.#deadLetterProducer?.close()
   }
 
+  /** Pulls tasks from the queue while a slot is free. After a `#failure`, it starts only earlier records of that partition. */
   #startHandlers(): void {
     const { clock } = this.#context
     const { concurrency } = this.#options
@@ -169,7 +172,7 @@ export class HandlerScheduler {
     this.#callHandler(task)
   }
 
-  /** Handles the task's record, and the following ones of its batch for as long as the handler is synchronous. */
+  /** Handles the task's record, and the following ones of the same fetched batch for as long as the handler is synchronous. */
   #callHandler(task: HandlerTask): void {
     do if (!this.#invoke(task)) return
     while (this.#queue.advance(task))
@@ -425,7 +428,7 @@ class HandlerCall implements WorkerHandlerContext {
 
   get signal(): AbortSignal {
     const { owned, pending } = this.#delivery
-    // A task can be reused for the next record of its batch. If that has happened, this call has finished, and gets a signal of its own
+    // A task can be reused for the next fetched record. If that has happened, this call has finished, and gets a signal of its own
     // instead of that of the later record.
     if (pending.offset !== this.#offset) {
       const finished = { ...pending, offset: this.#offset, abortController: null }

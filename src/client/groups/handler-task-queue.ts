@@ -28,7 +28,7 @@ export interface HandlerTask extends PendingDelivery<ConsumerRecord | null> {
   batch: HandlerTaskBatch | null
   /**
    * Tasks with the same order key run in order. It is the partition of a batch, or the hash of a record's key; a collision of hashes only
-   * reduces concurrency. null if the task waits for no other.
+   * reduces concurrency. null if the handler is not concurrent, or if its single record has no key.
    */
   readonly orderKey: PartitionKey | number | null
   /** The number of the current or next attempt, from 1. */
@@ -47,10 +47,7 @@ export class HandlerTaskQueue {
   /** False if each record needs a task of its own: for its key order, its dependencies or its output. */
   readonly #mayReuseTasks: boolean
   readonly #batchSizing: BatchSizing | null
-  /**
-   * The tasks of each order key, in order. Only the first can be ready, running or backing off. The order key is the hash of a record's
-   * key, or the partition of a batch. A task has none (null) if the handler is not concurrent, or if its single record has no key.
-   */
+  /** The tasks of each order key, in order. Only the first can be ready, running or backing off. */
   readonly #tasksByKey = new Map<HandlerTask['orderKey'], HandlerTask[]>()
   readonly #readyTasks: HandlerTask[] = []
   readonly #retryTimers = new Map<HandlerTask, Timer>()
@@ -121,8 +118,8 @@ export class HandlerTaskQueue {
   }
 
   /**
-   * Tries to end the task as processed and to start it again with the next record of its batch, which is far cheaper than `end`
-   * and `next`. Returns false, with the task unchanged, if anything else needs attention.
+   * Tries to end the task as processed and to start it again with the next record of the same fetched batch, which is far cheaper than
+   * `end` and `next`. Returns false, with the task unchanged, if anything else needs attention.
    */
   advance(task: HandlerTask): boolean {
     if (!this.#mayReuseTasks || this.#isDraining || this.hasReadyTasks) return false
@@ -162,7 +159,9 @@ export class HandlerTaskQueue {
     this.#context.changeNotifier.notify()
   }
 
-  /** Removes the task. The committed offset does not move past an unprocessed record, unless a seek has skipped it. */
+  /**
+   * Removes the task, and readies the next one of its key. With `isProcessed` false, commits do not pass its record unless a seek skips it.
+   */
   end(task: HandlerTask, isProcessed: boolean): void {
     const { batch, owned, pending } = task
     const hasRest = isProcessed && batch !== null && pending.status === 'open' && batch.finishCall()

@@ -1,5 +1,6 @@
 // A consumer's membership in its group. Each heartbeat reports the subscribed topics and the owned partitions to the coordinator, and its
-// response has the member's assignment. This class passes that on, and tells its listener when the group has removed the member.
+// response has the member's assignment. This class passes that on, and tells its listener when the membership is lost. That is so after any
+// non-retriable error. A member that the group has removed (`isFenced`) then joins again, and any other such error is fatal.
 
 import { messageWithCauses } from '../../base/errors.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
@@ -17,7 +18,7 @@ interface MembershipListener {
   /** The partitions that the consumer reads, is about to read, or has not released yet. */
   ownedPartitions(): Iterable<AssignedPartition>
   onAssignment(partitions: readonly AssignedPartition[], missingTopics: readonly string[]): void
-  /** Called when the group has removed the member. After this call, `ownedPartitions` must return nothing. */
+  /** Called after every non-retriable error of a heartbeat. After this call, `ownedPartitions` must return nothing. */
   onMembershipLost(): void
   /**
    * Other clients can wait until the group has committed an offset, and the coordinator then tells the member. This call replaces the list
@@ -38,6 +39,7 @@ export class Membership {
   readonly #context: GroupContext
   readonly #listener: MembershipListener
   readonly #heartbeats: HeartbeatLoop<ResponseOf<typeof groupHeartbeat>>
+  /** 0 while the consumer is not a member, so that its next heartbeat is a join. */
   memberEpoch = 0
   retryState: RetryState | null = null
   /** When the last heartbeat that succeeded was sent. */

@@ -45,7 +45,10 @@ export interface PendingOffset extends EpochPosition {
   output: { readonly bytes: number; readonly enqueue: () => void } | null
 }
 
-/** Only `reading` delivers records. `assigning`: `onAssigned` is running. `revoking`: in-flight records are finishing. */
+/**
+ * The phases, in order. `assigning`: `onAssigned` is running. `reading`: the only one that delivers records. `revoking`: in-flight records
+ * finish, and then `onRevoked` and the last commit follow. `released`: the partition is given up. A lost one gets there from any phase.
+ */
 type OwnershipPhase = 'assigning' | 'reading' | 'revoking' | 'released'
 
 export class OwnedPartition implements AssignedPartition {
@@ -114,6 +117,7 @@ export class OwnedPartition implements AssignedPartition {
     return offset < 0 ? null : { offset, leaderEpoch }
   }
 
+  /** The next offset to read. It is ahead of `processedPosition` while records are unfinished. */
   get readOffset(): Offset {
     return this.state.position.offset
   }
@@ -122,10 +126,12 @@ export class OwnedPartition implements AssignedPartition {
     return this.state.failure?.error ?? null
   }
 
+  /** Whether a commit was requested (`commitTarget`) and has not succeeded yet. */
   get hasUncommittedOffset(): boolean {
     return this.commitTarget !== this.committed
   }
 
+  /** Whether the processed position differs from the committed one, whether or not a commit was requested. */
   get hasUncommittedProgress(): boolean {
     const position = this.phase === 'released' ? null : this.processedPosition
     return position !== null && position.offset !== this.committed?.offset

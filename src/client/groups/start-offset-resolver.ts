@@ -38,6 +38,7 @@ interface PartitionOffset {
 }
 
 export class StartOffsetResolver {
+  /** consumer-coordinator.ts also tells it of each heartbeat, and of a lost membership. */
   readonly memory = new StartMemory()
   readonly #context: GroupContext
   readonly #membership: Membership
@@ -77,6 +78,7 @@ export class StartOffsetResolver {
     if (unstarted.size > 0 && this.#topicWatcher.matches.size > 0) await this.#commitInitialOffsetsOfMatches()
     const named = [...unstarted].filter(([, topic]) => this.#topicWatcher.isNamed(topic))
     await Promise.all(named.map(([topicId, topic]) => this.#commitInitialOffsets(topic, topicId)))
+    // Fetch the offsets again, because another member's initial commit may have come first.
     return unstarted.size === 0 ? committed : await this.#fetchCommittedOffsets(partitions, requireStable)
   }
 

@@ -55,11 +55,12 @@ export class TopicWatcher {
   readonly #excludedTopics = new Set<string>()
   readonly #existingTopics = new Map<string, TopicView>()
   readonly #errorByMissingTopic = new Map<string, VltavaError>()
-  /** Each topic as the consumer first saw it; null if it was missing, or began to match later. */
+  /** Each topic as the consumer first saw it; null if it was missing, or began to match later; absent until its first metadata. */
   readonly #initialStateByTopic = new Map<string, MatchedTopic | null>()
   #matches: TopicMatches | null = null
   /** The named topics, followed by the current matches. */
   topics: readonly string[]
+  /** null before `start` and after `close`. */
   #stopListening: (() => void) | null = null
 
   constructor(context: GroupContext, listener: TopicWatcherListener) {
@@ -332,6 +333,9 @@ class TopicMatcher {
     this.requestListing()
   }
 
+  /**
+   * Lists the topics in a loop. After a short pause it lists again if that is due, and otherwise sleeps until a request or the next poll.
+   */
   async #run(): Promise<void> {
     const { anyBroker, settings, environment } = this.#client
     while (!this.#sleeper.isStopped) {

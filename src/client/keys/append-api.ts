@@ -132,7 +132,11 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
     return retriable && code !== 'UNSUPPORTED_VERSION' ? 'back-off' : 'fail'
   }
 
-  /** Settles one item. The second argument of `fail` says what was stored: `none` by this attempt, `never` by any attempt, or `unknown`. */
+  /**
+   * Settles one item by its outcome. `refused` and `unknown` come with the leader's error. `lost` and `unwritten` are about the record that
+   * the condition's version names. `stored` and `duplicate` normally give a receipt, and `dueMs` marks that of a delayed job.
+   * The second argument of `fail` says what was stored: `none` by this attempt, `never` by any attempt, or `unknown`.
+   */
   #report(sent: Sent, result: ItemResult, author: Author): void {
     const { outcome, error, nextOffset: offset, leaderEpoch } = result
     const { topic, partition } = sent.target
@@ -210,6 +214,7 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
       const found = `partition ${target.partition} ends at offset ${offset}, not ${condition.offset}`
       return Object.assign(failed(found), { endOffset: offset })
     }
+    // In a conflict, the offset is that after the key's latest record, or 0 if the key is absent.
     const currentVersion = offset === 0 ? null : this.#versions.format(target, { offset, leaderEpoch })
     const found = currentVersion === null ? 'the key is absent' : `the key has the version ${currentVersion}`
     return Object.assign(failed(found), { currentVersion })

@@ -63,6 +63,7 @@ export interface ErasureStatus {
   readonly pending: readonly PendingErasure[]
 }
 
+/** Resolves to null if the leader finds no erasure of the key. */
 export async function fetchErasureStatus(
   call: Call,
   topic: string,

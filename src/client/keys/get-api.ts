@@ -65,7 +65,7 @@ type PartitionResult = ResponseOf<typeof getKeys>['partitions'][number]
 interface Group {
   readonly calls: readonly Sent[]
   readonly target: Target
-  /** The client's last position, which ends `after`. */
+  /** The last position that this client has written or read in the partition. It is the last entry of `after`. */
   readonly own: EpochPosition | undefined
   readonly after: readonly EpochPosition[]
 }
@@ -232,6 +232,7 @@ export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
     }
   }
 
+  /** An empty `batch` means that the key has no record. The lookup then resolves to null, as it does for a tombstone. */
   #reportKey(sent: Sent, batch: Uint8Array, committed: EpochPosition): void {
     const { call, target } = sent
     if (call.replicaFailure !== null) {

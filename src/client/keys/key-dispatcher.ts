@@ -1,5 +1,6 @@
 // Sends the calls by key (appends or gets) of one client. Concurrent calls share requests, but each key is retried by itself, so a key that
-// has to wait holds up no other key.
+// has to wait holds up no other key. A `KeyApi` (append-api.ts or get-api.ts) chooses the broker of a call, sends the request and judges
+// the errors. `PendingCalls`, at the end of this file, ends the calls.
 //
 // The calls of one key wait in a `KeyQueue`. That queue is in one place at a time, which keeps the calls of a key in order:
 // - in `#unrouted`, until the loop has chosen its broker;
@@ -194,6 +195,7 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
     if (mustWait) this.#nextBackoffEndMs = Math.min(this.#nextBackoffEndMs, queue.notBeforeMs)
   }
 
+  /** Moves the queue out of `#unrouted`, by its first call. If routing fails that call, the queue stays, and its next call is routed. */
   #route(queue: KeyQueue<Call, Result>, nowMs: number): void {
     const { metadata } = this.#context
     const { name } = queue.topic
@@ -398,7 +400,10 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
     this.#release(request.queues)
   }
 
-  /** Gives up a request whose broker is no longer the leader. A paused or isolated leader neither responds nor closes its connection. */
+  /**
+   * Gives up a request whose broker is no longer the leader: one check notes the new leader, and the next fails the request. A paused or
+   * isolated leader neither responds nor closes its connection.
+   */
   #checkLeaders(brokerId: NodeId, request: Request<Call, Result>, nowMs: number): void {
     const { metadata } = this.#context
     if (nowMs >= request.checkAtMs) {
@@ -423,6 +428,10 @@ export class KeyDispatcher<Call extends KeyCall, Result> {
     this.#requeue(queue, this.#context.environment.clock.monotonicMs())
   }
 
+  /**
+   * Applies the API's decision: `fail` rejects the call, `back-off` delays its key, and `repeat` does not. A key whose new leader is known
+   * is not delayed either. The caller must requeue the key's queue.
+   */
   #handleFailure(pending: PendingCall<Call, Result>, error: VltavaError): void {
     if (pending.hasEnded) return
     const { queue, call } = pending

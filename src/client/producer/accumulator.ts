@@ -271,7 +271,7 @@ export class Accumulator {
     return expired
   }
 
-  /** Returns `closed` if the partition has no batch that accepts records. */
+  /** Returns `full` if the open batch has no room for the record, and `closed` if the last batch is sealed, too old or missing. */
   #tryAppend(queue: PartitionQueue, entry: PendingRecord): 'appended' | 'full' | 'closed' {
     const { batches } = queue
     if (batches.length === 0) return 'closed'
@@ -369,7 +369,7 @@ function maySend({ batches, attempts, sequence, retryState }: PartitionQueue): b
   return !hasFailed && sequence.isContiguous && batches[0]!.assignedSequence !== null
 }
 
-/** The batches of one partition, oldest first. Only the accumulator modifies it. */
+/** The batches of one partition, oldest first. Only the accumulator adds and removes batches and attempts. */
 export class PartitionQueue {
   readonly topic: TopicQueue
   readonly partition: PartitionIndex

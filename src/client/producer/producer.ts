@@ -1,7 +1,7 @@
 // The producer that applications use, and its backpressure: while the buffer is full, calls wait here in the order of their arrival.
 //
 // A record takes this way. That of a typed topic comes from `Topic.send` (typed/topic.ts), which has run its codecs.
-// 1. `Producer.send` passes it to record-appender.ts, which encodes it (record-input.ts) and chooses its partition.
+// 1. `Producer.send` passes it to record-appender.ts, which turns its strings into bytes (record-input.ts) and chooses its partition.
 // 2. accumulator.ts adds it to the last batch of that partition (producer-batch.ts).
 // 3. sender.ts takes the batch when it is due and flow-control.ts has room for it. It numbers the batch (idempotence.ts), and sends a
 //    produce request to the leader.
@@ -237,7 +237,7 @@ export class Producer {
     return this.#sendAbortably(record, signal)
   }
 
-  /** A record can be withdrawn until it is in a batch, which is encoded and may be in flight. */
+  /** A record can be withdrawn until it is written into a batch, which may be in flight. */
   #sendAbortably(record: ProducerRecord, signal: AbortSignal): Promise<Receipt> {
     return new Promise((resolve, reject) => {
       /**
@@ -325,7 +325,7 @@ export class Producer {
     return this.#bufferWaiters.isEmpty && this.#append(record, onSettled)
   }
 
-  /** @returns false if the buffer is full. Errors are passed to `onSettled` asynchronously. */
+  /** @returns false only if the buffer is full. An invalid record counts as accepted, and `onSettled` gets its error asynchronously. */
   #append(record: ProducerRecord, onSettled: OnSettled, onAwaitingMetadata?: OnAwaitingMetadata): boolean {
     try {
       // The sender runs in a microtask, and so after this append.
@@ -398,6 +398,7 @@ export class Producer {
     )
   }
 
+  /** Follows the sends through each place where they can wait: in a typed topic, for buffer space, for metadata, and in a batch. */
   #flush(): Promise<void> {
     const refusal = this.#context.environment.crossRequestError?.()
     if (refusal) return Promise.reject(refusal)

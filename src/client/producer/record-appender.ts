@@ -1,5 +1,5 @@
-// Encodes records, chooses their partitions and appends them to the accumulator. Records of a topic without metadata wait in its
-// TopicQueue until the sender calls `applyMetadata`, after a metadata update or a deadline.
+// Turns the strings of records into bytes, chooses their partitions and appends them to the accumulator. Records of a topic without
+// metadata wait in its TopicQueue until the sender calls `applyMetadata`, after a metadata update or a deadline.
 
 import { prepareTimers } from '../../formats/protocol/timers.ts'
 import { recordSizeBytes } from '../../formats/record/batch-builder.ts'
@@ -51,8 +51,8 @@ export class RecordAppender {
     checkRecordFields(input)
     const { dependsOn = null } = input
     const positions = dependsOn === null ? undefined : parseToken(dependsOn)
-    const encoded = toRecordInput(input, cpu, this.#cachedWallMs)
-    const record = positions === undefined ? encoded : withDependsOnHeader(positions, encoded, cpu)
+    const converted = toRecordInput(input, cpu, this.#cachedWallMs)
+    const record = positions === undefined ? converted : withDependsOnHeader(positions, converted, cpu)
     const recordBytes = recordSizeBytes(record)
     if (!this.#accumulator.hasCapacity(recordBytes)) {
       const { bufferBytes } = options
@@ -235,6 +235,7 @@ export class RecordAppender {
     }
   }
 
+  /** Fails all of the topic's waiting records once the oldest has waited for too long. */
   #expire(topic: TopicQueue, nowMs: number): void {
     const { metadata, options } = this.#context
     if (topic.awaitsMetadataSinceMs + this.#metadataWaitMaxMs > nowMs) return

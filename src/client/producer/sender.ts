@@ -490,6 +490,14 @@ export class Sender {
     this.#onBufferFreed()
   }
 
+  /**
+   * Decides what follows the failure of a partition's first batch. The first case that applies wins:
+   * - It shared a request with its backlog, which was refused for good: it is sent again alone.
+   * - The error may come from its size or from one record: it is split in two.
+   * - It has a sequence error: it is sent again if it was pipelined. Otherwise it fails in a transaction, and goes to
+   *   `#handleSequenceError` outside one.
+   * - Any other error: `retryAction` decides between a retry and a failure.
+   */
   #handleFailure({ queue, batch, isPipelined }: SendAttempt, error: VltavaError): void {
     const { metadata, options } = this.#context
     const splittable = queue.topic.name === TIMERS_TOPIC ? SPLITTABLE_TIMER_ERRORS : SPLITTABLE_ERRORS

@@ -1,6 +1,7 @@
 // Delayed delivery: turns a record and its delay into an ordinary record of the timer topic. That record's key is the timer id, and its
 // headers carry the target topic, the due time and the original key. A record with the same id and target and a null value cancels the
-// timer, unless a header marks it as a delayed tombstone.
+// timer, unless a header marks it as a delayed tombstone. The types at the top let the compiler tell from the options of a send whether it
+// is delayed.
 
 import { skippedMs, unskippedClock } from '../../base/clock.ts'
 import { duration } from '../../base/display.ts'
@@ -147,7 +148,10 @@ export function resolveSchedule(
   }
 }
 
-/** @throws VltavaError INVALID_ARGUMENT */
+/**
+ * With `delay`, `dueMs` is null. With `at`, `delayMs` is 0.
+ * @throws VltavaError INVALID_ARGUMENT
+ */
 export function resolveDelay(
   { delay, at }: DelayOptions,
   environment: TimerEnvironment,

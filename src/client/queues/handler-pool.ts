@@ -99,7 +99,7 @@ export class HandlerPool {
     }
   }
 
-  /** Starts no more handlers, and returns the deliveries that wait for one. */
+  /** Starts no more handlers, and gives the waiting and the postponed deliveries back to the broker. */
   pause(): void {
     this.#isPaused = true
     this.#postponed.returnAll()
@@ -248,7 +248,11 @@ export class HandlerPool {
     this.#freeSlot(delivery)
   }
 
-  /** The slot stays taken while the failure is reported, so that a slow callback slows the consumer down. */
+  /**
+   * Handles what a handler threw. It does not count if the job is cancelled, already has a verdict, or has lost its lock. `RetryLater`
+   * releases the job with a delay, and an outage of a codec postpones it. Anything else is a failed attempt, whose slot stays taken while
+   * it is reported, so that a slow callback slows the consumer down.
+   */
   #fail(delivery: Delivery, thrown: unknown): void {
     if (delivery.isCancelled) delivery.decide(RETURN)
     if (delivery.status !== 'open') this.#freeSlot(delivery)
@@ -306,6 +310,10 @@ export class HandlerPool {
     delivery.abort(error)
   }
 
+  /**
+   * Rejects the job after a permanent error or the last of its own attempts. Otherwise it releases the job, and the broker applies the
+   * queue's limit of attempts. `action` predicts the result for `onFailure`.
+   */
   async #failAttempt(delivery: Delivery, thrown: unknown, retryAfterMs?: number): Promise<void> {
     const { client, log, options } = this.#context
     const { record, attempt, lock } = delivery

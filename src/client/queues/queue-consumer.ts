@@ -233,6 +233,7 @@ export class QueueConsumer {
       const nowMs = this.#context.clock.monotonicMs()
       if (nowMs >= this.#shutdownDeadlineMs) this.#pool.abandonRunning()
       else this.#loop.wakeAt(this.#shutdownDeadlineMs)
+      // This second call sends the verdicts of the handlers that have just ended. `false` says that no leader has changed since the first.
       this.#fetcher.maintainSessions(nowMs, false)
       if (this.#pool.hasReachedLimit && !this.isClosing) this.#beginClosing()
       this.#fetcher.serveLastAttempts(nowMs)
@@ -258,6 +259,7 @@ export class QueueConsumer {
     }
   }
 
+  /** The loop runs on meanwhile. It abandons the handlers at `#shutdownDeadlineMs`, which bounds the first wait. */
   async #shutDown(): Promise<void> {
     this.#removeAbortListener?.()
     this.#fetcher.endAcknowledgementDelays()

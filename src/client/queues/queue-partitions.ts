@@ -34,6 +34,7 @@ export interface QueuePartition {
   retryState: RetryState | null
   /** From this time on, `retryState` is ignored, because the partition counts as recovered. */
   recoversAtMs: number
+  /** The end of its backoff. Until then it is in no target. */
   notBeforeMs: number
 }
 
@@ -85,7 +86,7 @@ export class QueuePartitions {
   hasSingleLeader = false
   /** Counts the new leader epochs of all partitions. */
   epochChangeCount = 0
-  /** When the targets must be computed again. */
+  /** When the targets must be computed again; 0 for the next `update`. */
   #outdatedAtMs = 0
 
   constructor(context: QueueContext) {

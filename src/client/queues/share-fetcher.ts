@@ -2,25 +2,24 @@
 // records as its handler pool has free *slots*, and each fetch *reserves* the slots that it asks for. Fetches go to *targets*: the
 // partitions of one priority at one leader.
 //
-// With one leader, the fetch is parked there until records arrive. With several, a parked fetch would keep its slots from the other
-// leaders. So the leaders take turns at fetches that do not wait, and a leader without records gets a *watch*: a parked fetch that reserves
-// nothing. While there are more free slots than leaders, a watch acquires one record, which saves that job a round trip. The other fetches
-// leave a slot for it, unless waiting records need that slot. If the watch's record then finds no slot, it is returned without counting as
-// an attempt.
+// A fetch has no field for its kind. The kind follows from the arguments `maxRecords` and `maxWaitMs` of `#send`:
 //
-// A fetch that acquires also grants a *window*: a part of the free slots, which a distant leader fills by pushing further responses until
-// the next fetch arrives.
+//   kind          maxRecords  maxWaitMs       purpose
+//   acquiring     free slots  0               With several targets, these take turns. A fetch that waited would keep slots from the others.
+//   parked        free slots  PARKED_WAIT_MS  The acquiring fetch if one target has all partitions (`hasSingleLeader`).
+//   watch         0 or 1      PARKED_WAIT_MS  Waits at one of several targets that has no records. It reserves no slot.
+//   probe         0           0               Fixes the start offset of a new partition, or shows that a failed one has recovered.
+//   last attempt  1           0               Gets an *abandoned* record: one whose previous delivery may have crashed a worker.
 //
-// With priorities, each priority has its own fetches at each leader, and `PriorityTurns` divides the slots. Watches then acquire nothing.
+// Without priorities, a watch acquires one record while there are more free slots than targets, which saves that job a round trip. The
+// other fetches leave a slot for it, unless waiting records need that slot. A record that finds no slot is returned, and costs no attempt.
+// With priorities, `PriorityTurns` divides the slots. A last attempt waits until the `LastAttemptGate` gives this worker its turn.
 //
-// A new or failed partition first gets a *probe*: a fetch that neither acquires nor waits. It fixes the queue's start offset, and shows
-// that a partition has recovered, even while the worker is busy or paused.
+// Without priorities, a fetch for records also grants a *window*, unless it is for a last attempt. That is a part of the free slots, which
+// a distant leader fills by pushing further responses until the next fetch arrives.
 //
 // If the queue has a concurrency limit or a rate limit, a leader needs a *permit* from the coordinator for each job. It sets permits aside
 // for the slots that its response leaves free. If other leaders fill those slots, a probe tells the leader so, and ends the watch.
-//
-// A record whose previous delivery may have crashed a worker is *abandoned*. Its last attempt gets a fetch of its own, when the
-// `LastAttemptGate` gives this worker its turn.
 
 import { AdaptiveTimeout } from '../../base/async/deadlines.ts'
 import { fromWireError, type ResponseOf } from '../../formats/protocol/api.ts'
@@ -63,11 +62,13 @@ interface Fetch {
   /** 0 for a probe, and for a watch that acquires nothing. */
   readonly maxRecords: number
   readonly windowRecords: number
+  /** Above 0 for a watch or a parked fetch. */
   readonly maxWaitMs: number
   readonly abandoned: AbandonedFilter
   readonly sentAtMs: number
   /** `QueuePartitions.epochChangeCount` when the fetch was sent. */
   readonly epochChangeCount: number
+  /** `maxRecords` at first. It is 0 for a watch, and once the fetch is late or outdated. */
   reservedSlots: number
   turn: PriorityTurn | null
 }
@@ -78,7 +79,7 @@ interface OpenWindow {
   slots: number
 }
 
-/** A broker as the leader of one target. The priorities share its session. */
+/** The state of one target, so a broker has one for each priority. Those share the broker's session. */
 interface Leader {
   readonly session: ShareSession
   readonly fetches: Set<Fetch>
@@ -240,7 +241,7 @@ export class ShareFetcher {
 
   /**
    * Sends the fetches that are due. For each target, the first case that applies decides:
-   * 1. It needs a probe, and gets one unless one is in flight.
+   * 1. It needs a probe, even while the worker is busy or paused.
    * 2. No slot is free. If its leader sets permits aside for this worker, a probe can tell it so.
    * 3. It may have records, or is the only target and has no fetch in flight. It becomes a candidate, if it can take another fetch.
    * 4. It has no fetch in flight, and gets a watch.
@@ -259,6 +260,7 @@ export class ShareFetcher {
       if (leader === null || !this.#canFetch(leader, nowMs)) continue
       const current = [...leader.fetches].filter((one) => one.target.key === target.key)
       if (target.needsProbe) {
+        // Send a probe, unless a fetch that does not wait is in flight.
         if (!current.some(({ maxWaitMs }) => maxWaitMs === 0)) this.#send(leader, target, 0, 0)
         continue
       }
@@ -368,6 +370,7 @@ export class ShareFetcher {
           fetch === this.#lastAttempt?.fetch
             ? Number.POSITIVE_INFINITY
             : fetch.sentAtMs + fetch.maxWaitMs + RESERVATION_MS
+        // A parked fetch keeps its slots only while its target is the only one, and is unchanged.
         const isOutdated = fetch.maxWaitMs > 0 && !(hasSingleLeader && targets[0]!.key === fetch.target.key)
         if (isOutdated || nowMs >= endMs) fetch.reservedSlots = 0
         else this.#context.wakeAt(endMs)
@@ -454,7 +457,7 @@ export class ShareFetcher {
     return maxWaitMs > 0 && !this.#partitions.hasSingleLeader ? Math.max(1, this.#pool.freeSlots) : maxRecords
   }
 
-  /** With `maxRecords` and `maxWaitMs` both 0, the fetch is a probe. */
+  /** The table at the top of this file says which kind of fetch `maxRecords` and `maxWaitMs` make. */
   #send(
     leader: Leader,
     target: FetchTarget,
@@ -527,6 +530,7 @@ export class ShareFetcher {
     fetch.turn?.settle(recordCount)
     leader.expectsFetch = body.expectsFetch === true
     if (target.needsProbe) this.#partitions.recordProbe(target, failed, body.hasMore)
+    // A response about an outdated set of partitions can show that records wait, but not that none do.
     if (body.hasMore || target.key === leader.targetKey) leader.hasMore = body.hasMore
     leader.hasBacklog = leader.hasMore && (leader.hasBacklog || (maxRecords > 0 && maxWaitMs === 0))
     if (body.hasLastAttempts || target.key === leader.targetKey)

@@ -184,6 +184,10 @@ export class ShareSession {
     return false
   }
 
+  /**
+   * Visits all locks once one is due. A lock past its expiry is lost, or only in doubt if the response to a renewal may still be unread.
+   * Each remaining lock is renewed if that is due.
+   */
   #renewOrExpire(nowMs: number): void {
     if (nowMs >= this.#dueMs) {
       this.#dueMs = Number.POSITIVE_INFINITY
@@ -254,6 +258,7 @@ export class ShareSession {
     return this.#polledAtMs < expiresAtMs && nowMs < lastSentAtMs + durationMs
   }
 
+  /** Lets the event loop read the pending responses, and then has the locks checked again. */
   #checkAfterIo(nowMs: number): void {
     if (this.#isPolling) return
     this.#isPolling = true
@@ -383,8 +388,8 @@ const CONFIRMED: Outcome = { outcome: 'confirmed', error: null }
  * Sends the acknowledgements of a session, and reports whether the broker stored them. Consecutive records with the same verdict are sent
  * as one range.
  *
- * A request that may have arrived is never repeated. The broker would refuse the repetition of a stored acknowledgement, so the outcome
- * would stay unknown (Q-04).
+ * A request is repeated only after SERVER_BUSY, and never if it may have been stored. The broker would refuse the repetition of a stored
+ * acknowledgement, so the outcome would stay unknown (Q-04).
  */
 class Acknowledger {
   readonly #context: QueueContext

@@ -1,6 +1,7 @@
 // The fetch loop of the `Reader`, the small read-only client for browsers. It looks up start offsets and fetches batches from partition
-// leaders, with one sessionless long poll per broker. It fetches only while no batch is buffered, so a partition's position is also its
-// fetch offset whenever a response arrives.
+// leaders, with one sessionless long poll per broker, or several with `keys`. It fetches only while no batch is buffered, so a partition's
+// position is also its fetch offset whenever a response arrives. reader-consumer.ts calls `sendRequests` for each round. A failed partition
+// is retried after the next update of `TopicMetadata`, at the end of this file.
 
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { InterruptibleSleep } from '../../base/async/waiting.ts'
@@ -92,6 +93,7 @@ export class ReaderFetcher {
   readonly #onProgress: () => void
   readonly #pollBackoffs = new Map<NodeId, PollBackoff>()
   #topicId: TopicId | null = null
+  /** The limit of the next fetch. A failure quarters it, and a prompt response doubles it, up to the option `maxBytes`. */
   #maxBytes: number
   #isStopped = false
 

@@ -1,5 +1,6 @@
-// What the full client does about the open transactions that hold back a read: it waits for them, recognizes the caller's own, and looks up
-// their ids. The wait itself is in transaction-wait.ts, which the browser's reader uses too.
+// What the full client does about the open transactions that hold back a read: it waits for them, recognizes the caller's own, looks up
+// their ids, and tells the gateway of a page that one has cut short. The wait itself is in transaction-wait.ts, which the browser's reader
+// uses too.
 import { InterruptibleSleep } from '../../base/async/waiting.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import { read } from '../../formats/protocol/fetch.ts'
@@ -70,6 +71,7 @@ export async function waitForPartition(
  * A read inside the callback of `client.transaction()` cannot wait for that transaction, which ends only after the callback. So it looks at
  * what the transaction holds back: the read is complete if none of that is committed. The read must not wait for all other transactions to
  * end either, because two such reads could each wait for the other's.
+ * @returns a function that resolves to null to go on waiting, or else to the blocked partitions with which the wait ends
  */
 export function ownTransactions(context: ClientContext, abort?: CallAbort): OwnTransactions {
   const isOwn = (producerId: number): boolean =>
@@ -92,7 +94,10 @@ export function ownTransactions(context: ClientContext, abort?: CallAbort): OwnT
   }
 }
 
-/** The producers of the records that are held back; null if one of the records may be committed. */
+/**
+ * The producers of the records that are held back; null if one of the records may be committed, because it is not transactional, is
+ * followed by a marker of its producer, or cannot be read.
+ */
 async function findOpenWriters(
   context: ClientContext,
   blocked: BlockedPartition,

@@ -1,5 +1,5 @@
 // Implements `client.read()`: a single read of one partition, without a consumer. It resolves the partition, waits for the chosen replica,
-// and falls back to the leader if that replica lags.
+// and falls back to the leader if that replica lags or fails, unless the caller has named it.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
@@ -138,6 +138,10 @@ class ReadCall {
     this.#deadlineMs = this.#nowMs() + options.timeoutMs
   }
 
+  /**
+   * There are two time limits. `waitEndMs` ends the wait for a replica to catch up, and `#deadlineMs` ends the whole call. A leader that
+   * stands in for a replica may wait until the latter.
+   */
   async run(): Promise<ReadResponse> {
     const { readFrom } = this.#options
     const target = await this.#resolveTopicPartition()
@@ -184,6 +188,7 @@ class ReadCall {
   /** Throws if the read can never succeed. Only the leader can tell a lost record from one that is still replicating. */
   async #checkWithLeader(target: ReadTarget): Promise<void> {
     const leader = leaderOf(this.#context.metadata.view, target.topic, target.partition)
+    // This request neither waits nor returns records.
     const result = await this.#request(leader, { ...target, waitEndMs: 0, limit: 0 })
     if (!(result instanceof VltavaError) || result.retriable) return
     if (isTokenError(result) || result.code === 'OFFSET_OUT_OF_RANGE') throw result

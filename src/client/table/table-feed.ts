@@ -70,7 +70,7 @@ interface Pass {
 export class TableFeed {
   readonly source: TableSource
   readonly notifier: ChangeNotifier
-  /** The published rows; undefined before the first load. */
+  /** The published rows; undefined before the first load. null is the empty map, which a failed feed has too. */
   rows: SortedMap<Row> | undefined
   /** The topic's metadata and the offsets of its partitions, as the leaders last reported them. */
   lastLookup: Lookup | null = null
@@ -78,7 +78,7 @@ export class TableFeed {
   lastError: VltavaError | null = null
   /** Why the feed has stopped; CLOSED unless it failed. */
   stopReason: VltavaError | null = null
-  /** Also called for a failure, without changes. */
+  /** Set by table.ts. Also called for a failure, without changes. */
   onChange: (changes: readonly AnyChange[]) => void = () => {}
   /** The option `keys`, encoded. */
   keys: readonly Uint8Array[] | undefined
@@ -254,6 +254,10 @@ export class TableFeed {
     }
   }
 
+  /**
+   * Does nothing while the pass loads. The first call after that swaps its rows in, and reports how they differ from those of the previous
+   * pass. Later calls report the `applied` changes.
+   */
   #publish(pass: Pass, applied: readonly AnyChange[]): void {
     if (!pass.progress.isLoaded) return
     let changes = applied
@@ -282,6 +286,7 @@ export class TableFeed {
     this.#endPass()
   }
 
+  /** Closing the consumer ends `#runPass`. `#runPasses` then starts the next pass, unless the feed has stopped. */
   #endPass(): void {
     this.#pass = null
     this.#consumer?.close().catch((thrown: unknown) => this.stop(toVltavaError(thrown)))

@@ -127,6 +127,7 @@ export class OpenTransaction implements Transaction, TransactionWriter {
     return this.writes.track(() => this.#commitInOrder(offsets, coordinator))
   }
 
+  /** Unlike `send` and `enqueue`, this and `writeAll` do not register with `writes`. Their callers do that (pending-writes.ts). */
   write(record: ProducerRecord): Promise<Receipt> {
     const sending = this.#beginSending(record).send(record)
     return this.#listeners.length === 0 ? sending : sending.then((receipt) => this.#reportReceipt(receipt))
@@ -166,6 +167,7 @@ export class OpenTransaction implements Transaction, TransactionWriter {
     )
   }
 
+  /** Runs the callback and `#commitOrAbort` side by side. The latter waits for `#mayEnd`. This settles only when both have ended. */
   async #runToEnd<T>(
     callback: (tx: OpenTransaction) => T | PromiseLike<T>,
     onIdFree: () => void,
@@ -208,6 +210,7 @@ export class OpenTransaction implements Transaction, TransactionWriter {
       writes.throwIfFailed()
       for (const listener of this.#listeners) listener.beforeCommit?.()
       this.#timeout?.cancel()
+      // A transaction without a write has never begun, so there is nothing to commit.
       if (identity === null) return null
       this.#isCommitting = true
       await this.#owner.commit(identity)

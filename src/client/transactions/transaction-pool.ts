@@ -1,6 +1,8 @@
 // Runs the transactions of a client, a worker or a replay of dead letters. A transactional id serves one transaction at a time, so each
 // transaction borrows a producer with an id from a lender, and gives it back at its end. An explicit id, which the application has named,
 // has a lender of its own. One further lender has the automatic ids, which the client generates.
+// Only the pool of a worker or a replay has `writeTimeoutMs` in its context. That is its default timeout, and also shows that its
+// transactions run no application code.
 
 import { AdaptiveTimeout } from '../../base/async/deadlines.ts'
 import { ChangeNotifier } from '../../base/async/waiting.ts'
@@ -60,7 +62,7 @@ export class TransactionPool {
     }
   }
 
-  /** See `Client.transaction`. */
+  /** See `Client.transaction`. A `timeoutMs` that the caller gives is used as it is. Only the default one grows on a slow cluster. */
   async run<T>(
     callback: (tx: OpenTransaction) => T | PromiseLike<T>,
     given: TransactionOptions = {},

@@ -187,6 +187,10 @@ export class TopicSender {
       })
   }
 
+  /**
+   * The first record decides which `Bulk` collects and sends them all: that of `TopicKeys` if it has an id, and otherwise `#bulk`, which
+   * ends in `#deliver`. `first` is undefined if there is no record.
+   */
   sendAll(
     given: Iterable<Given> | AsyncIterable<Given>,
     options: AbortOptions,
@@ -223,6 +227,7 @@ export class TopicSender {
     return await new StreamDelivery(abort, environment.clock, bulkFor).send(given)
   }
 
+  /** Passes the records of a `sendAll` outside a transaction through the line to the producer, and resolves to their receipts. */
   #deliver(
     { records, count, schedules, span }: Encoded,
     signal: AbortSignal | null,
@@ -345,7 +350,10 @@ export class TopicSender {
     )
   }
 
-  /** For records without ids. */
+  /**
+   * Collects records without ids. `add` encodes one, and the first decides whether all are delayed. `send` hands them to `deliver`: all of
+   * a list, or the next `part` of a stream. It resolves to the timer ids if they are delayed.
+   */
   #bulk(
     options: unknown,
     deliver: (encoded: Encoded, part?: StreamPart) => Promise<Receipt[] | undefined>,

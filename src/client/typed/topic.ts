@@ -253,6 +253,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
   readonly #format: TopicFormat
   readonly #line: WriteLine
   readonly #keys: TopicKeys
+  /** Takes the sends that need more than a call of the producer. It is unrelated to the producer's own `Sender`. */
   readonly #sender: TopicSender
 
   /** Internal; use `client.topic()`. */
@@ -290,7 +291,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
    */
   send<Given = undefined, Fields = AnyFields>(
     value: ValueInput,
-    // At most one. `Inferred` says why this is a rest parameter.
+    // At most one. `Inferred` in ../common/argument-inference.ts says why this is a rest parameter.
     ...options: SendArgument<KeyInput, Given, Fields>[]
   ): Promise<SendResult<OrFields<Given, Fields>>>
   // Not async, because a second promise for each record would cost a tenth of the throughput.
@@ -309,6 +310,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key, _Nam
       const isClear = this.#line.isClearFor('producer')
       const record = encodeRecord(this.#format, value, options, null, !isClear)
       const span = this.#client.tracing.startSend(this.#format.topic, null)
+      // The usual case: the record goes straight to the producer. The top of ../producer/producer.ts shows its way from there.
       if (isClear && span === null && options.timeout === undefined && !isPromiseLike(record)) {
         const { signal, delay, at, timerId } = options
         return signal === undefined && !hasDelayOptions(options)

@@ -208,11 +208,13 @@ class BalanceRun {
   readonly #options: BalanceRunOptions
   /** The moves that were sent and have not been seen to end, by partition name. */
   readonly #started = new Map<string, BalanceMove>()
-  readonly #refusals = new Map<string, string>()
+  /** By partition name, the latest reason why a move did not start, whether this run or the controller refused it. */
+  readonly #failureReasons = new Map<string, string>()
   /** null while the run only waits for the moves that were in progress before it. */
   #plan: BalancePlan | null = null
-  /** The moves to start: those of the plan, and after them again the ones that the controller has refused. */
+  /** The moves of the current pass: first those of the plan, and in each later pass the `#refused` ones of the pass before. */
   #queue: readonly BalanceMove[] = []
+  /** The moves that the controller has refused in this pass. */
   #refused: BalanceMove[] = []
   #nextMove = 0
   /** The bytes of the plan's moves that are no longer queued. */
@@ -255,12 +257,13 @@ class BalanceRun {
     const failed = plan.moves
       .filter((move) => !isSame(partitions.get(partitionName(move))?.replicas ?? [], move.replicas))
       .map(({ topic, partition }) => {
-        const reason = this.#refusals.get(partitionName({ topic, partition })) ?? CHANGED_MEANWHILE
+        const reason = this.#failureReasons.get(partitionName({ topic, partition })) ?? CHANGED_MEANWHILE
         return { topic, partition, reason }
       })
     return { ...plan, failed }
   }
 
+  /** Repeats `#round`, with pauses, until no move is left. */
   #follow(): Promise<null> {
     return followMoves(
       () => this.#round(),
@@ -320,7 +323,7 @@ class BalanceRun {
         isSame(now.replicas, move.from) &&
         now.observers.every((id) => move.replicas.includes(id))
       const reason = isAsPlanned ? whyPartitionMustStay(now) : CHANGED_MEANWHILE
-      if (reason !== null) this.#refusals.set(partitionName(move), reason)
+      if (reason !== null) this.#failureReasons.set(partitionName(move), reason)
       return reason === null
     })
     if (valid.length === 0) return
@@ -335,7 +338,7 @@ class BalanceRun {
       if (result.error === null) continue
       this.#refused.push(this.#started.get(partitionName(result))!)
       this.#started.delete(partitionName(result))
-      this.#refusals.set(partitionName(result), result.error.message)
+      this.#failureReasons.set(partitionName(result), result.error.message)
     }
   }
 

@@ -48,6 +48,10 @@ export interface BalancePlan {
 
 type Brokers = ReadonlyMap<NodeId, BrokerState>
 
+/**
+ * The steps work on one mutable model: they change `synchronous` of the partitions, and the loads in `states` and `shares`. The moves are
+ * the differences from the original replicas at the end.
+ */
 export function balancePlan(input: BalanceInput): BalancePlan {
   const states = input.brokers
     .map((broker): BrokerState => ({ ...broker, replicas: 0, bytes: 0, weight: 0 }))
@@ -111,7 +115,7 @@ function spreadLeaders(partitions: readonly PartitionState[], leaders: Tally): v
   }
 }
 
-/** Adds every partition to the load of its brokers, and returns those that may change. */
+/** Adds every partition to the load of its brokers, and returns those that may change. One that is moving counts at its target. */
 function placePartitions(
   input: BalanceInput,
   brokers: Brokers,

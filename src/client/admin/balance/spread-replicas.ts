@@ -51,6 +51,7 @@ interface Loads {
   readonly meanInTopic: (topic: string) => number
 }
 
+/** One replica goes from one broker to another. A `Move` is a transfer in a given partition, and a step is a list of moves. */
 interface Transfer {
   readonly from: BrokerState
   readonly to: BrokerState
@@ -66,6 +67,7 @@ interface Gain {
 }
 
 interface Search extends Loads {
+  /** The brokers that may gain replicas. */
   readonly targets: readonly BrokerState[]
   readonly topology: Topology
   /** False if all placements spread equally well over racks and hosts. */
@@ -90,6 +92,10 @@ interface Move extends Transfer {
   readonly partition: PartitionState
 }
 
+/**
+ * Changes the layout in place. It repeats passes under each of SEARCH_RULES until one finds no step, and then alternates swaps and moves.
+ * If there are lanes, all of this runs twice: first keeping partitions in their lanes, and then freely.
+ */
 export function spreadReplicas(layout: Layout): void {
   const { partitions } = layout
   const search = searchOf(layout)
@@ -156,6 +162,10 @@ function laneOf({ lanesFor }: Search, { synchronous }: PartitionState): Lane | u
   return lanesFor(synchronous.length).find((lane) => synchronous.every((broker) => lane.includes(broker)))
 }
 
+/**
+ * The partition's next step. If it is in a lane and the pass keeps lanes, all its replicas go to another lane, or else one moves within its
+ * lane. Otherwise one replica may go to any broker.
+ */
 function bestMoves(pass: Pass, partition: PartitionState): readonly Move[] {
   const lane = pass.keepsLanes ? laneOf(pass, partition) : undefined
   if (lane === undefined) return bestSingleMove(pass, partition, pass.targets)
@@ -213,6 +223,7 @@ function bestSingleMove(
       if (!(gain.evensOut || (hasSpreadChoice && sharedNow > 0))) continue
       const spreadGain = sharedNow - crowding(topology, to.id, others)
       if (spreadGain < 0 || (spreadGain === 0 && !gain.evensOut)) continue
+      // Null for the first candidate, and otherwise positive if this move ranks above the best so far.
       const advantage =
         best &&
         (spreadGain - best.spreadGain || shortage(best.to) - shortage(to) || compareGains(gain, best.gain))
@@ -354,6 +365,7 @@ function moveGain(loads: Loads, { topic, weight }: PartitionState, rule: Rule, t
   const inTotal = sourceGain + targetGain - weight * (COPY_COST * weight + rule.sizeTolerance * meanWeight)
   const fromCount = replicas.inTopic(topic, from.id)
   const toCount = replicas.inTopic(topic, to.id)
+  // Positive if the move evens out the topic's shares, and 0 if the two brokers only trade their counts.
   const inTopic = fromCount - toCount - 1
   const relief = overloadRelief(loads, weight, transfer)
   const isOverloaded = from.weight > overloadLimit(loads) + rule.sizeTolerance * meanWeight

@@ -110,6 +110,10 @@ function* diskProblems(broker: ObservedBroker): Iterable<Finding> {
   }
 }
 
+/**
+ * At most one finding. The first match decides: release 0.6.0 awaits its finalization, all nodes are upgraded but the upgrade is not
+ * finalized, or the nodes run different releases.
+ */
 export function* versionProblems({ brokers, standbys = [], quorum }: ObservedCluster): Iterable<Finding> {
   const versions = new Set(
     [...brokers, ...standbys.flatMap(({ broker }) => broker ?? [])].flatMap(

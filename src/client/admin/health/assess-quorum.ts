@@ -1,5 +1,5 @@
 // The health check's findings about the controller quorum: no active controller, silent voters, missing votes, and too many voters in one
-// rack. No I/O.
+// rack. No I/O. If the quorum could not be described, `quorum` is a string that says why.
 
 import { plural } from '../../../base/display.ts'
 import type { NodeId } from '../../../model/ids.ts'

@@ -50,7 +50,8 @@ import type {
 
 const RECHECK_INTERVAL_MS = 500
 /**
- * How long `waitMs` still applies while logins are refused. A new cluster accepts connections just before it has created its first user.
+ * How long `waitMs` still applies while logins are refused or ACLs hide something. A new cluster accepts connections just before it has
+ * created its first user.
  */
 const REFUSAL_GRACE_MS = 3_000
 
@@ -211,6 +212,10 @@ function silentProbe(broker: BrokerView, reason: string): Probe {
   return { broker, contact: { kind: 'silent', reason }, metadataOffset: 0, isRestricted: false }
 }
 
+/**
+ * The contact is `starting` if the broker responds with BROKER_FENCED, and `silent` after any other failure. If only the survey of its
+ * problems fails, it is still `serving`.
+ */
 async function probe(call: Call, broker: BrokerView): Promise<Probe> {
   const failed = ({ code, message }: VltavaError): Probe => ({
     ...silentProbe(broker, message),

@@ -286,6 +286,7 @@ export class BackupAdmin {
       for (let pauseMs = POLL_MIN_MS; ; pauseMs = Math.min(2 * pauseMs, POLL_MAX_MS)) {
         await call.pause(pauseMs)
         const { lastPass } = (await call.renewed().send(checkStore, { start: false }, ANY_BROKER)).check
+        // `requestedAt` is a metadata offset. A pass with a lower one is from before this request.
         if (lastPass === null || lastPass.metadataOffset < requestedAt) continue
         const { objectCount, damagedCount, problem } = lastPass
         if (problem === null) return { objectCount, damagedCount }

@@ -226,13 +226,15 @@ export function topicIdOf(address: JobAddress & { readonly topicId?: TopicId }):
 export async function fetchJobs(call: Call, query: JobQuery): Promise<JobList> {
   const { queue, state, limit, from } = query
   const { partitions, members, warnings } = await resolveScope(call, query, 'queues.jobs')
+  // Where to start in each partition. Those that sort before `from` were on earlier pages.
   const pending = partitions.flatMap((one): JobAddress[] => {
     if (from === null) return [{ ...one, offset: 0 }]
     const order = comparePartitions(one, from)
     return order < 0 ? [] : [{ ...one, offset: order === 0 ? from.offset : 0 }]
   })
   const jobs: QueueJob[] = []
-  // Ask one partition first, and then twice as many at once in each round. With a backlog, the first partition fills the page alone.
+  // Three loops run until there are more than `limit` jobs: over rounds, over the partitions of a round, and over a partition's pages.
+  // The first round asks one partition, which fills the list alone if there is a backlog. Each later round asks twice as many at once.
   for (
     let width = 1;
     pending.length > 0 && jobs.length <= limit;
@@ -241,7 +243,8 @@ export async function fetchJobs(call: Call, query: JobQuery): Promise<JobList> {
     const starts = pending.splice(0, width)
     const wanted = limit + 1 - jobs.length
     const firstPages = await Promise.all(starts.map((start) => fetchPage(start, wanted)))
-    // The further pages of a partition are fetched before the next partition's jobs are added, which keeps the order.
+    // The further pages of a partition are fetched before the next partition's jobs are added, which keeps the order. `at` is where
+    // `page` begins, and a `nextOffset` of null marks the last page.
     for (const [i, start] of starts.entries())
       for (let page = firstPages[i]!, at = start, hasWaited = false; jobs.length <= limit; ) {
         // An open transaction may hide jobs after the partition's last page. Wait for it once, and fetch that page again.
@@ -425,7 +428,10 @@ function foreignTopicError(queue: string, topic: string): VltavaError {
   })
 }
 
-/** Whether the error means that the queue does not exist, or does not read the topic. That is so until the first such worker has joined. */
+/**
+ * Whether the error means that the queue does not exist, or does not read the topic. Either lasts until a worker of that queue and topic
+ * has joined. `foreignTopicError` carries the code as its cause.
+ */
 export function isQueueMissing({ code, cause }: VltavaError): boolean {
   return (
     code === 'GROUP_ID_NOT_FOUND' || (cause instanceof VltavaError && cause.code === 'GROUP_ID_NOT_FOUND')

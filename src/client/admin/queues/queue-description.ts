@@ -182,6 +182,7 @@ export function buildQueueDescription(input: QueueDescriptionInput): QueueDescri
   }
 }
 
+/** `status` is null until a worker has fetched from the partition, and `undeliveredCount` is null if it is unknown. */
 function describePartition(response: TopicResponse['partitions'][number]): QueuePartition {
   const { partition, status, undeliveredCount, blockage } = response
   const hasUnfinished = status !== null && unfinishedCount(status) + (undeliveredCount ?? 0) > 0
@@ -234,7 +235,10 @@ export interface PendingLettersQuery {
   readonly signal: AbortSignal
 }
 
-/** Counts a group's pending letters by source topic. The client supplies it, because dead letters are built on the admin. */
+/**
+ * Counts a group's pending letters by source topic. client.ts passes in `countPendingLetters` of dead-letters/dead-letters.ts, which is
+ * itself built on the admin.
+ */
 export type CountPendingLetters = (query: PendingLettersQuery) => Promise<CountsByTopic>
 
 interface OutsideCounts {

@@ -80,6 +80,7 @@ async function countDeletion(
     const count = await countLostRecords(admin, one.topic, one.losses, nowMs).catch(() => null)
     if (count !== null) counts.set(one.topic, count)
   })
+  // A topic without a count may lose records, so only a count of 0 leaves it out.
   const losing = affected.filter(({ topic }) => counts.get(topic) !== 0)
   if (losing.length === 0) return null
   const counted = losing.filter(({ topic }) => counts.has(topic))

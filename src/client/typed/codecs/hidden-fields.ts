@@ -71,7 +71,8 @@ export function* findHiddenFields<Encoded>(
   const watched = format.parse(encoded)
   const findUnread = watchFields(watched)
   const result = yield watched
-  // A schema that has just accepted a value may refuse it now, as with an async check. Then nothing is known about any field.
+  // A schema that has just accepted a value may refuse it now, as with an async check. Then nothing is known about any field,
+  // so the whole value, whose path is empty, counts as required.
   if (result.issues) return { needless: [], required: [[]] }
   // This also calls the getters of objects that the schema has passed on unread, as `z.unknown()` does.
   const places = placesOf(result.value)
@@ -103,6 +104,7 @@ export function* findHiddenFields<Encoded>(
     }
     return tried
   }
+  // A suspect gets up to two other values, to test that it is passed on one to one. Any other field gets one, to find its places.
   const suspects = yield* tryFields(suspectFields, 2)
   const fields = [...suspects, ...(yield* tryFields(fieldsOf(all.filter((leaf) => !isMoved(leaf))), 1))]
   const sources = new Map<string, number>()

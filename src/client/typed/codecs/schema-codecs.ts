@@ -188,6 +188,7 @@ export function withSchema<Encoded>(
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
   const readNow = readerOf(schema, false)
+  // Set for good once the schema has returned a promise.
   let isAsync = false
   /** `given` is the caller's value. It is left out if the format has converted it, so that the schema gets what a consumer would parse. */
   const encodeValid = (encoded: Encoded, given?: unknown): MaybeAsync<Encoded> => {

@@ -52,7 +52,10 @@ import {
 /** The most places that a codec remembers, the most conversions in each, and the longest input of one. */
 const REMEMBERED_MAX = 256
 
-/** Bounds the validations of one value. A round settles all parts at once, so a search needs about as many as one part has candidates. */
+/**
+ * Bounds the validations of one value. A round settles all parts at once, so a search needs about as many as one part has candidates. It
+ * also bounds the parts that `findIgnored` tries, and the size of `steady`. Once that set is full, step 3 of the search repeats no trial.
+ */
 const ROUNDS_MAX = 32
 
 /** A default with few values, such as a random flag, passes a few trials by chance. */
@@ -70,9 +73,9 @@ const GENERATED =
 type Encoded = string | Uint8Array
 type Fields = Readonly<Record<string, unknown>>
 
-/** A place in the values of a schema. The items of an array share the place of the array. */
-interface Place {
-  readonly fields: Map<string, Place>
+/** What earlier searches have learned about one field, as a node in a tree of fields. The items of an array share the array's node. */
+interface FieldMemory {
+  readonly fields: Map<string, FieldMemory>
   /** The kinds of conversion for which the search has stored the input here. */
   readonly conversions: Set<string | number>
   /** The name under which the output had this field when the search last stored it under its old name. */
@@ -104,16 +107,16 @@ interface Sending<Encoded> {
 export function withStoredForm(topicFormat: TopicFormat, clock: Clock): TopicFormat {
   const definition = definitionOf(topicFormat.value)
   if (definition?.schema === undefined) return topicFormat
-  const root = newPlace()
+  const root = newFieldMemory()
   const steady = new Set<string>()
   let placesCount = 0
-  const placeAt = (path: Path): Place | undefined => {
+  const placeAt = (path: Path): FieldMemory | undefined => {
     let place = root
     for (const step of path) {
       if (typeof step === 'number') continue
       if (!place.fields.has(step)) {
         if (++placesCount > REMEMBERED_MAX) return undefined
-        place.fields.set(step, newPlace())
+        place.fields.set(step, newFieldMemory())
       }
       place = place.fields.get(step)!
     }
@@ -157,7 +160,7 @@ export function withStoredForm(topicFormat: TopicFormat, clock: Clock): TopicFor
 }
 
 /** Whether the input can be stored as it is. It runs for every record, so it allocates nothing. */
-function isKnown(input: unknown, output: unknown, place: Place | undefined): boolean {
+function isKnown(input: unknown, output: unknown, place: FieldMemory | undefined): boolean {
   if (input === output) return true
   if (typeof input !== 'object') return place?.conversions.has(conversionOf(input, output)!) === true
   if (input === null || typeof output !== 'object' || output === null) return false
@@ -189,7 +192,7 @@ function isKnown(input: unknown, output: unknown, place: Place | undefined): boo
 }
 
 /** The output, with the input in the places where the search has stored that before. */
-function withKnownInputs(input: unknown, output: unknown, place: Place): unknown {
+function withKnownInputs(input: unknown, output: unknown, place: FieldMemory): unknown {
   if (typeof input !== 'object') return place.conversions.has(conversionOf(input, output)!) ? input : output
   if (Array.isArray(input) && Array.isArray(output) && input.length === output.length)
     return output.map((item, i) => withKnownInputs(input[i], item, place))
@@ -205,6 +208,8 @@ function withKnownInputs(input: unknown, output: unknown, place: Place): unknown
 /**
  * Names the kind of a conversion, or returns null if it must be searched each time. An output that may leave out some of its input, as a
  * masked text or a mapped enum does, is known only for the same input. A number or a time is parsed alike from any digits.
+ * The name is only compared for equality: a type for a number, a length for a time, `longer` or `shown` if the output keeps the input,
+ * and otherwise `=` with the input itself.
  */
 function conversionOf(input: unknown, output: unknown): string | number | null {
   if (input === undefined || typeof input === 'object' || output === undefined || output === null) return null
@@ -225,7 +230,7 @@ function isTime(value: NonNullable<unknown>): value is Date {
   return typeof (value as Partial<Date>).getTime === 'function'
 }
 
-function newPlace(): Place {
+function newFieldMemory(): FieldMemory {
   return { fields: new Map(), conversions: new Set() }
 }
 

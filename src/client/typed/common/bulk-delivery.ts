@@ -129,7 +129,7 @@ const IN_FLIGHT_MAX_BYTES = 16 * 1024 * 1024
 /** What a record costs in memory beyond its bytes, at most. */
 const RECORD_OVERHEAD_BYTES = 512
 
-/** It reads on only while few records are in flight, so the memory does not depend on the length of the stream. */
+/** Reads on only while few records are in flight, so the memory does not depend on the length of the stream. */
 export class StreamDelivery {
   readonly #abort: CallAbort
   readonly #clock: Clock
@@ -140,7 +140,7 @@ export class StreamDelivery {
   #partBytes = 0
   /** Sends a part that is not full as soon as the stream has to wait for more. */
   #partTimer: Timer | undefined
-  /** The outcomes of the parts in flight, oldest first. */
+  /** The parts in flight and the failed ones, oldest first. `failure` resolves to null if the part is acknowledged. */
   readonly #inFlight: { readonly bytes: number; readonly failure: Promise<VltavaError | null> }[] = []
   #inFlightBytes = 0
   readonly #failed = deferred<void>()

@@ -187,7 +187,7 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
     return this.close()
   }
 
-  /** Returns null if the next record needs waiting. Never throws. */
+  /** Returns null at the end of the batch, and after it has set `#slowRecord` for a record that needs waiting or failed. Never throws. */
   #nextInBatch(): AnyRecord | null {
     const cursor = this.#cursor
     if (cursor === null || this.#consumer.isClosed) return null

@@ -1,5 +1,6 @@
 // Keeps the writes of one typed topic in the order of their calls. Two things could reorder them: a codec may be async, and writes take
-// different paths, called *engines*. Plain sends go through a producer, and appends and sends with an id go through the key client.
+// different paths, called *engines*. Plain sends go through a producer, and appends and sends with an id go through the key client
+// (`keys`).
 //
 // The line owns each write from its call until an engine has all of its records. A write first waits for its *turn*, which comes when the
 // earlier calls are through, and for its codec. An engine keeps the order of what it gets, so most writes are then *submitted* at once. A
@@ -128,6 +129,7 @@ export class WriteLine {
     if (this.#producer !== null) Producer.acceptedBy(this.#producer).delete(this.#drain)
   }
 
+  /** Takes one write through its turn, its codec and, if needed, `#hold`. `earlier` stays set only if the wait for the turn is given up. */
   async #inOrder<T extends Records>(
     write: Write<T>,
     submit: (encoded: T) => Promise<void> | void,

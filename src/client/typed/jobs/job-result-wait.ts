@@ -159,6 +159,7 @@ export async function waitForResult(
     await poll(wait, (call) => describeResultsTopic(call, options.results.name))
     const job = await identifyJob(wait, named)
     const read = createResultReader(wait, job, options)
+    // `followKey` usually wins. `resultAtEnd` polls the job, and ends the wait if the job ends without a result.
     const found = await Promise.race([followKey(wait, read), resultAtEnd(wait, job, read)])
     if (found.idKind === 'until-finished') warnIfHidden(wait, await untilIdIsFree(wait, job))
     // Release 0.5.0 stored no such mark in a result. The caller's receipt then shows whether the job has an id, because only the
@@ -258,6 +259,7 @@ function requireReceiptOf(topic: string, receipt: { readonly topic?: unknown }, 
   throw new VltavaError('INVALID_ARGUMENT', detail)
 }
 
+/** Runs a wait under its timeout and signal. When it ends, `wait.signal` aborts, which stops the polls and fetches that lost a race. */
 async function runWait<T extends object>(
   client: TopicClient,
   topic: string,

@@ -194,7 +194,7 @@ export async function fetchStatuses(
   return jobs.map((job) => toStatus(call, target, job))
 }
 
-/** Unlike `findJob`, it follows no replay. */
+/** The status of this very record or timer. Unlike `findJob`, it follows no replay. */
 export async function fetchStatus(call: Call, queue: string, job: JobId | JobAddress): Promise<FoundJob> {
   const isAddress = 'offset' in job
   const target = isAddress ? job : await partitionOf(call, job)
@@ -253,6 +253,7 @@ async function fetchReplayStates(
   const states = new Map<JobAddress, JobStatusState>()
   for (const group of groupBy(replays, ({ partition }) => partition).values()) {
     const unread = group.toSorted((a, b) => a.offset - b.offset)
+    // A response may cover only a prefix of the offsets, so ask again for the rest. Another timestamp means that the offset was reused.
     while (unread.length > 0) {
       const offsets = unread.map(({ offset }) => offset)
       for (const { state, receipt } of await fetchStatuses(call, queue, unread[0]!, null, offsets)) {

@@ -105,6 +105,7 @@ export class Job {
       throw invalidArgument('job', 'give either "id", with "key" if the job has one, or "receipt"')
     if (receipt !== null && receipt.topic !== topic)
       throw invalidArgument('job', `the receipt is of topic ${showValue(receipt.topic)}, not "${topic}"`)
+    // The job is named by an id, or else by the offset in its receipt. The receipt of a delayed send has an id instead of an offset.
     const named = receipt?.delayed ?? (id === undefined ? null : { id })
     this.#client = client
     this.#keys = keys
@@ -206,6 +207,7 @@ function cancelJob(call: Call, named: JobQuery): Promise<JobStatus> {
       // Many other cancellations may have pushed this one out of the queue's history already.
       return cancelledCount > 0 && after.state === 'unknown' ? { ...after, state: 'cancelled' } : after
     }
+    // The job is still a timer.
     const { key, id } = query.job as JobId
     const { isCancelled } = await atJobLeader(call, query.queue, location, (send, { topicId }) =>
       send(cancelDelayedJob, { topicId, key, id, sendId }),

@@ -3,7 +3,8 @@
 // The get need not be linearizable, because the condition catches a stale value. But if the function throws or returns UNCHANGED, nothing
 // is appended. Only then is the value confirmed by a linearizable get (KEY-23).
 //
-// An error is definite if the append certainly had no effect. After a conflict that is not definite, the round's outcome is unknown.
+// An error is definite if the append certainly had no effect. After a conflict that is not definite, the round's outcome is unknown. The
+// *original* is a record that is already stored with this update's id, by such a round or by an earlier call.
 import { deferred, isPromiseLike, type MaybeAsync } from '../../../base/async/promises.ts'
 import { toByteString } from '../../../base/bytes.ts'
 import { messageWithCauses } from '../../../base/errors.ts'
@@ -62,6 +63,7 @@ export class KeyUpdate {
   readonly #topic: TopicKeys
   readonly #change: (value: unknown) => unknown
   readonly #options: UpdateOptions
+  /** What the appends of all rounds share: the id, and the call's deadline and signal (`limits`). */
   readonly #item: ItemOptions
   readonly #span: SendSpan | null
   /**
@@ -69,8 +71,8 @@ export class KeyUpdate {
    * (KEY-05).
    */
   #hasUnknownRound = false
-  /** The first such round. Later ones share its call number, a random number in the batch by which its record counts as this call's. */
-  #earlier: AppendItem | undefined
+  /** The append of the first such round. Later appends share its call number, a random number by which a record counts as this call's. */
+  #firstUnknownItem: AppendItem | undefined
 
   constructor(topic: TopicKeys, change: (value: unknown) => unknown, options: UpdateOptions) {
     checkOptions(UPDATE_OPTIONS, options, 'update')
@@ -89,6 +91,7 @@ export class KeyUpdate {
   run(key: unknown): Promise<UpdateResult> {
     const running = this.#runInTurn(key)
     const { accepted } = this.#topic.client.keys
+    // While the update is among the accepted writes, closing the client waits for it.
     const drain = (): Promise<unknown> => running
     const forget = (): void => accepted.delete(drain)
     accepted.add(drain)
@@ -101,11 +104,11 @@ export class KeyUpdate {
     const { lastUpdates } = this.#topic.client.keys
     const { key, earlierAppends } = await this.#encodeKeyInOrder(givenKey)
     const name = `${this.#topic.format.topic}/${toByteString(key)}`
-    const earlier = lastUpdates.get(name)
+    const previous = lastUpdates.get(name)
     const ended = deferred<void>()
     lastUpdates.set(name, ended.promise)
     try {
-      await this.#wait(earlier, 'an earlier update of the key')
+      await this.#wait(previous, 'an earlier update of the key')
       await this.#wait(earlierAppends, 'an earlier append to the key')
       return await this.#runRounds(key)
     } catch (thrown) {
@@ -115,7 +118,7 @@ export class KeyUpdate {
         if (lastUpdates.get(name) === ended.promise) lastUpdates.delete(name)
         ended.resolve()
       }
-      Promise.resolve(earlier).then(release, release)
+      Promise.resolve(previous).then(release, release)
     }
   }
 
@@ -168,7 +171,7 @@ export class KeyUpdate {
       if (!(result instanceof VltavaError)) return await this.#withStoredValue(result, item)
       if (result.code !== 'CONDITION_FAILED') throw result
       this.#hasUnknownRound ||= !result.definite
-      if (!result.definite) this.#earlier ??= item
+      if (!result.definite) this.#firstUnknownItem ??= item
       // A conflict is reported when the winner commits. Against a writer that never pauses, only an immediate retry can win. So half of
       // the retries have no pause.
       const pauseMs = random.below(2) * random.below(Math.min(CONFLICT_BACKOFF_MAX_MS, 4 * 2 ** round))
@@ -197,11 +200,12 @@ export class KeyUpdate {
     const isIdGenerated = this.#item.isIdGenerated && !this.#hasUnknownRound
     return topic.toItem(
       [{ ...record, key }],
-      { ...this.#item, condition, isIdGenerated, earlier: this.#earlier },
+      { ...this.#item, condition, isIdGenerated, earlier: this.#firstUnknownItem },
       this.#span,
     )
   }
 
+  /** The result of UNCHANGED. It fails if a round's outcome is unknown and no original is found, as that append may still be stored. */
   async #unchanged(key: Uint8Array, found: FoundRecord | null): Promise<UpdateResult> {
     const original = await this.#findOriginal(key)
     if (original !== null) return original
@@ -235,7 +239,7 @@ export class KeyUpdate {
     const condition = toCondition({ ifEndOffset: Number.MAX_SAFE_INTEGER })
     const probe = topic.toItem(
       [{ topic: topic.format.topic, key, value: '' }],
-      { ...this.#item, condition, isIdGenerated: false, earlier: this.#earlier },
+      { ...this.#item, condition, isIdGenerated: false, earlier: this.#firstUnknownItem },
       null,
     )
     const result = await topic.client.keys.append(probe).catch(toVltavaError)

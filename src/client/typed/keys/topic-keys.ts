@@ -224,6 +224,7 @@ export class TopicKeys {
       after: after === null ? null : new TokenPositions().addToken(after),
       readFrom,
       linearizable: options.linearizable ?? false,
+      // The deadline minus the timeout is the start of the call, from which `maxWait` counts.
       waitEndMs: limits.deadlineMs - timeoutMs + toMs(maxWait ?? defaultMaxWaitMs(readFrom, timeoutMs)),
       replicaFailure: null,
     })
@@ -307,6 +308,7 @@ export class TopicKeys {
     const mayWait = isBatch || !this.#line.isClearFor('appends')
     const encodings: MaybeAsync<ProducerRecord>[] = []
     for (let i = 0; i < values.length; i++) {
+      // Only the first record encodes the key, because `toAppendItem` gives its key to all of them.
       const fields = { key: i === 0 ? key : null, headers, partition, dependsOn, retry }
       encodings.push(encodeFields(this.format, values[i], fields, isBatch ? i : null, mayWait, method))
     }

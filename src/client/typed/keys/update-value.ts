@@ -204,7 +204,10 @@ function valuesAt(root: unknown, path: Path): unknown[] {
   return values
 }
 
-/** Whether `after` says all that `before` does. */
+/**
+ * Whether `after` says all that `before` does, as in 'a,b' and ['a', 'b'], 1 and true, a time and its Date, or '007' and 7. A time with
+ * digits beyond the milliseconds says more than its Date.
+ */
 function isRespelled(before: unknown, after: unknown): boolean {
   if (Array.isArray(after) || isRecord(after))
     return (

@@ -153,8 +153,10 @@ export class ResultWriter {
   }
 
   /**
-   * Appends the result. It retries through an outage for as long as the worker holds the job, because failing the attempt would run the
-   * handler again. After a permanent error that would hit every job, it gives the job back and stops the worker.
+   * Appends the result. What follows a failed append depends on the error:
+   * - The value is invalid or too large: the job fails for good.
+   * - An outage: it retries for as long as the worker holds the job, because failing the attempt would run the handler again.
+   * - Any other error would hit every job, so it gives the job back and stops the worker.
    */
   async #storeResult(
     { key, resultId, headers }: Destination,

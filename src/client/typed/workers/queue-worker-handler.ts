@@ -66,6 +66,7 @@ export function toQueueCallbacks(
 ): Pick<QueueConsumerOptions, 'handler' | 'onFailure' | 'onAcknowledged'> {
   const { client, options } = workers[0]!
   const { group, onAcknowledged } = options
+  // A route exists for each subscribed topic, including the retry topics. Its `source` is a name: the topic to which the jobs were sent.
   const routes = new Map(
     options.consumer.topics.map(({ topic, priority }) => {
       const deliver = createQueueDeliver(workers[priority]!, handler, resultWriter)

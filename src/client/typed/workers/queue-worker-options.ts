@@ -1,5 +1,9 @@
 // The options of `topic.work()`, and their translation into what the worker asks of its queue (a share group). Some options, such as
 // `retry`, make up the queue's *policy*, which all its workers share. A *source* is a topic whose jobs the worker takes.
+//
+// For an option of the policy, `undefined` and `null` differ. An option that is *left out* keeps the value that the queue has, and `null`
+// returns it to the default. Both resolve to null here, so `leftOut` lists the former. Only for `orderByKey`, `globalConcurrency` and
+// `rateLimit` does `null` keep the value too, and `false` turns them off, which is sent as 0 for a limit.
 import { isDate } from '../../../base/type-checks.ts'
 import type { Duration } from '../../../base/units.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -276,6 +280,7 @@ export function resolveQueueWorkerOptions(
   }
   const consumer = {
     group,
+    // The stored policies are not known yet. `prepare` in queue-worker.ts fetches them, and calls `plan` again before the worker joins.
     topics: plan(new Map()).topics,
     concurrency,
     limit: limit ?? Number.POSITIVE_INFINITY,
@@ -335,7 +340,8 @@ function toQueueStart(from: Resolved['from']): QueueStart | null {
 }
 
 /**
- * Turns the worker's topics into its subscriptions. Each has the dead-letter and retry topics that it would have alone.
+ * Turns the worker's topics into its subscriptions. Each has the dead-letter and retry topics that it would have alone. A subscription's
+ * `deadLetterTopic` is undefined if the group's applies, and '' if its failed jobs are discarded although the group has one.
  * @param sources the most urgent first. The group's options name the dead-letter topic of the first.
  */
 function toSubscriptions(
@@ -348,8 +354,8 @@ function toSubscriptions(
     if (failureTopics === null)
       return [{ topic, from, priority, deadLetterTopic: sources[0]!.failureTopics === null ? undefined : '' }]
     const { deadLetter, retry } = failureTopics
-    // A subscription names its dead-letter topic only if that differs from the group's. The retry topic, which brings replayed dead letters
-    // back, has the priority of its source, and starts at its beginning so that no replay is skipped.
+    // The retry topic, which brings replayed dead letters back, has the priority of its source, and starts at its beginning so that no
+    // replay is skipped.
     const deadLetterTopic = deadLetter === sources[0]!.failureTopics?.deadLetter ? undefined : deadLetter
     return [
       { topic, from, priority, deadLetterTopic },

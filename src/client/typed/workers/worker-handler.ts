@@ -197,6 +197,7 @@ export function createDeliver(
   const call = (record: HandlerRecord, raw: ConsumerRecord, context: WorkerHandlerContext): unknown => {
     // The handler may change the record, and `onError` must get what was decoded.
     context.decoded = onError === null ? record : { key: record.key, value: record.value }
+    // The record was decoded from `source`, so the two differ for a replay.
     if (record.raw !== raw) Object.assign(record, { raw, isReplay: true })
     if (isQueue && raw.headers.length > 0 && ID_HEADER in record.headers)
       record.id = record.headers[ID_HEADER]

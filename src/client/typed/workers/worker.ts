@@ -1,11 +1,11 @@
 // The worker of `topic.consume()` and `topic.consumeBatches()`. It creates its dead-letter and retry topics, and then runs a GroupConsumer
 // with the typed handler.
 //
-// A record takes this way:
-// 1. consumer/fetcher.ts fetches its batch into the buffer. That wakes the loop of groups/handler-scheduler.ts, for which
-//    consumer/record-delivery.ts reads the record from the batch.
-// 2. groups/assignment.ts notes it as unfinished, and groups/handler-task-queue.ts keeps it until it may start.
-// 3. groups/handler-scheduler.ts starts an attempt, for which worker-handler.ts or batch-handler.ts decodes it and calls the handler.
+// A record takes this way. The paths are in src/client/.
+// 1. consumer/fetcher.ts fetches its batch into the buffer, and wakes the loop of groups/handler-scheduler.ts.
+// 2. The scheduler pulls: with a free slot, it asks groups/handler-task-queue.ts for the next task. The queue takes the record from
+//    groups/assignment.ts, which has consumer/record-delivery.ts read it from the buffer, and notes it as unfinished.
+// 3. The scheduler starts an attempt, for which worker-handler.ts or batch-handler.ts in this folder decodes it and calls the handler.
 // 4. The scheduler retries a failed attempt. After a success, groups/offset-committer.ts commits the offset.
 import { ASYNC_DISPOSE } from '../../../base/async/dispose.ts'
 import { type AbortOptions, CallAbort, resolveSignal, type SharedAbortListeners } from '../../common/abort.ts'
