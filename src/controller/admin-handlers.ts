@@ -1,5 +1,8 @@
 // The active controller's handlers for the requests of operators about topics, configs, elections, reassignments, brokers and standbys.
 // Most handlers only run the matching command from src/core/metadata/decisions/, and respond once its records are committed.
+//
+// Clients repeat a request after NOT_CONTROLLER. So a change that must not happen twice uses `runNonIdempotent` instead of `run`, which
+// reports an unknown outcome as a timeout. A command is synchronous, so the disks that it needs to know are measured before it.
 import type { Clock } from '../base/clock.ts'
 import { RateLimitedLog } from '../base/log.ts'
 import { type ClusterImage, partitionsOf } from '../core/metadata/cluster-image.ts'

@@ -4,6 +4,8 @@
 //
 // This file tracks when each controller was last heard from, and decide-voters.ts chooses each step. It needs no timer: a learner
 // responds to every Raft heartbeat, and each of its messages triggers the next step.
+//
+// `ownVoteOf`, at the end, is the other side: it tells any controller whether it still waits for a vote of its own.
 
 import type { TaskRun } from '../base/async/task-scope.ts'
 import { type ClusterImage, hasVote, isStandbyNode } from '../core/metadata/cluster-image.ts'

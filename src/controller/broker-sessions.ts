@@ -4,7 +4,8 @@
 // takes it out of every ISR and elects new leaders for its partitions.
 //
 // `BrokerLiveness` computes when the sessions expire. This file is its shell: it watches the connections, runs the timer, and starts the
-// fencing. Sessions are only in memory, so each new active controller begins them anew.
+// fencing, which controller.ts commits. It also keeps what the heartbeats report: each broker's health, and how far it has applied the
+// metadata. Sessions are only in memory, so each new active controller begins them anew.
 //
 // An incarnation is one run of a broker's process. A broker that restarts keeps its id, but has a new incarnation id and broker epoch.
 // A standby is a broker that only copies the cluster for disaster recovery, and leads no partition.
@@ -131,6 +132,8 @@ export class BrokerSessions {
     if (this.#unfencedBrokers.get(nodeId)?.incarnationId === incarnationId) this.#liveness.onReconnect(nodeId)
     if (activity.openConnections.has(connection)) return
     activity.openConnections.add(connection)
+    // Only the connection of the latest request counts. When it closes, an incarnation that is not registered is forgotten, and an unfenced
+    // one begins its grace period.
     connection.onClose(() => {
       activity.openConnections.delete(connection)
       if (this.#stopped) return

@@ -1,5 +1,7 @@
-// The controller role of a node: loads the data directory, bootstraps or discovers the cluster, then joins the quorum as a voter or
-// learner. A node that has lost a part of its Raft state does not join, and only reports its cluster id.
+// The controller role of a node. It loads the data directory, and is then in one of three states:
+// - It has no membership yet, and founds or finds its cluster in the background.
+// - It takes part in the quorum as a voter or learner. Only then does `#voter` exist, which most requests need.
+// - It has lost a part of its Raft state (`takesPart` is false), so it does not join, and only reports which cluster it belongs to.
 //
 // A voter takes part in Raft's elections and commits, and a learner follows the log without a vote. The `Voter` class runs either. The
 // formation is the cluster id with the initial voters, and `ClusterFormation` loads it, copies it from another controller, or founds it.
@@ -37,7 +39,8 @@ export class ControllerNode {
   readonly #clusterFormed = deferred<ClusterId>()
   readonly #imageListeners = new Set<(image: ClusterImage) => void>()
   #voter: Voter | null = null
-  #storedLogOpened: Promise<void> = Promise.resolve()
+  /** Resolves once a join with a stored membership has succeeded or failed. A probe waits for it, to report the log's summary. */
+  #joinAtStartEnded: Promise<void> = Promise.resolve()
   #isDirectoryLoaded = false
   #hadClusterIdAtStart = false
   #stopped = false
@@ -54,7 +57,7 @@ export class ControllerNode {
     this.#formation = new ClusterFormation(context, this.#hardStateFile)
   }
 
-  /** Resolves once the cluster has been bootstrapped or discovered. */
+  /** Resolves once this node has a membership, and has joined the quorum if it takes part. */
   get formed(): Promise<ClusterId> {
     return this.#clusterFormed.promise
   }
@@ -137,12 +140,12 @@ export class ControllerNode {
     this.#hadClusterIdAtStart = directory.clusterId !== null
     if (membership !== null) {
       const joined = this.#joinQuorum(membership)
-      this.#storedLogOpened = joined.catch(() => {})
+      this.#joinAtStartEnded = joined.catch(() => {})
       await joined
       return
     }
     this.#formationTasks.spawn({ name: 'cluster-discovery', onError: 'fatal' }, () =>
-      this.#formOrDiscoverCluster(),
+      this.#foundOrFindCluster(),
     )
   }
 
@@ -170,7 +173,7 @@ export class ControllerNode {
         wallMs: Math.max(0, this.#context.clock.wallMs()),
       },
     }))
-    router.handle(quorumProbe, async () => ({ body: await this.#handleDiscoveryRequest() }))
+    router.handle(quorumProbe, async () => ({ body: await this.#answerProbe() }))
   }
 
   #requireVoter(): Voter {
@@ -184,15 +187,15 @@ export class ControllerNode {
   }
 
   /** Tells another controller which cluster this node belongs to, if any, with a summary of its metadata log. */
-  async #handleDiscoveryRequest(): Promise<ResponseOf<typeof quorumProbe>> {
+  async #answerProbe(): Promise<ResponseOf<typeof quorumProbe>> {
     // Until the data directory is loaded, this node would wrongly report that it belongs to no cluster.
     if (!this.#isDirectoryLoaded)
       throw new VltavaError('SERVER_BUSY', `Node ${this.#context.nodeId} is starting.`)
-    await this.#storedLogOpened
+    await this.#joinAtStartEnded
     return { ...this.#formation.discoveryResponse(), summary: this.#voter?.lineageGuard.summary }
   }
 
-  async #formOrDiscoverCluster(): Promise<void> {
+  async #foundOrFindCluster(): Promise<void> {
     const membership = await this.#formation.run()
     if (membership !== null) await this.#joinQuorum(membership)
   }

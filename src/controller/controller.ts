@@ -6,6 +6,9 @@
 //
 // A command does not wait for earlier commands to commit. It reads the speculative image, which is the committed image plus all records
 // that this controller has proposed. If the controller loses its leadership, it discards that image and fails the waiting commands.
+//
+// raft-driver.ts calls `restore`, `apply` and `updateRole`. For as long as the controller is active, it also runs the brokers' sessions,
+// the return of leadership to preferred replicas, and the unclean elections (`#activate`).
 
 import { assert } from '../base/assert.ts'
 import { AdaptiveTimeout } from '../base/async/deadlines.ts'

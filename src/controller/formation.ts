@@ -5,7 +5,8 @@
 // - All configured voters respond, are empty, and have the same voter list. The node with the lowest id then founds the cluster, and the
 //   others copy its formation with their next probe.
 //
-// A node stores the formation durably before it tells any other node about it (RAFT-23).
+// A directory that has a cluster id but has lost its metadata never founds a cluster (`#rejoinAfterMetadataLoss`). A node stores the
+// formation durably before it tells any other node about it (RAFT-23).
 //
 // A node's *membership* is the formation together with the node's own place in it: `isVoter` for an initial voter, and `takesPart` unless
 // its directory must stay out of the quorum. The *hard state* is Raft's term and vote. *Auto-join* is the active controller giving a
@@ -67,9 +68,9 @@ export interface QuorumMembership {
   readonly isNewcomer?: boolean
 }
 
-type DiscoveryResponse = ResponseOf<typeof quorumProbe>
+type ProbeResponse = ResponseOf<typeof quorumProbe>
 
-interface PeerDiscoveryResponse extends DiscoveryResponse {
+interface PeerProbeResponse extends ProbeResponse {
   readonly nodeId: NodeId
 }
 
@@ -88,12 +89,12 @@ export class ClusterFormation {
     this.#retryBackoffSleeper = new InterruptibleSleep(context.clock)
   }
 
-  /** Null until the cluster is bootstrapped or discovered. */
+  /** Null until this node has loaded, copied or founded a formation. */
   get membership(): QuorumMembership | null {
     return this.#membership
   }
 
-  /** Reads the stored quorum membership; null in an empty data directory. */
+  /** Reads the stored membership; null if there is no formation file, and `run` must find one. */
   async load(): Promise<QuorumMembership | null> {
     const membership = await this.#file.read()
     if (membership === null) return null
@@ -111,12 +112,12 @@ export class ClusterFormation {
     return membership
   }
 
-  /** Retries until the cluster is bootstrapped or discovered. Resolves to null after `stop`. */
+  /** Retries until this node has copied or founded a formation. Resolves to null after `stop`. */
   async run(): Promise<QuorumMembership | null> {
     const { clock, random, callers } = this.#context
     const earliestFoundingMs = clock.monotonicMs() + (callers?.areAwaited === true ? CALLER_WAIT_MS : 0)
     for (let attempt = 1; !this.#retryBackoffSleeper.isStopped; attempt++) {
-      const membership = await this.#tryJoinOrBootstrap(earliestFoundingMs)
+      const membership = await this.#tryJoinOrFound(earliestFoundingMs)
       if (membership !== null) return membership
       await this.#retryBackoffSleeper.sleep(backoffMs({ attempt, maxMs: BACKOFF_MAX_MS, random }))
     }
@@ -128,10 +129,10 @@ export class ClusterFormation {
   }
 
   /**
-   * Reports whether this node already belongs to a cluster. Throws if the directory has a cluster id but no formation file:
-   * reporting it as empty could bootstrap a second cluster.
+   * The answer to another controller's probe: whether this node belongs to a cluster. Throws if the directory has a cluster id but no
+   * formation file, because reporting it as empty could lead to the founding of a second cluster.
    */
-  discoveryResponse(): DiscoveryResponse {
+  discoveryResponse(): ProbeResponse {
     const { directory, configuredVoters: voters } = this.#context
     if (this.#membership === null && directory.clusterId !== null) {
       throw new VltavaError(
@@ -144,19 +145,19 @@ export class ClusterFormation {
   }
 
   /** Only founding a cluster waits until `earliestFoundingMs`. Joining an existing one does not. */
-  async #tryJoinOrBootstrap(earliestFoundingMs: number): Promise<QuorumMembership | null> {
+  async #tryJoinOrFound(earliestFoundingMs: number): Promise<QuorumMembership | null> {
     const { configuredVoters, nodeId } = this.#context
     const others = configuredVoters.filter((voter) => voter !== nodeId)
-    const responses = (await Promise.all(others.map((other) => this.#queryVoterClusterState(other)))).filter(
+    const responses = (await Promise.all(others.map((other) => this.#probeOtherController(other)))).filter(
       (response) => response !== null,
     )
     if (this.#retryBackoffSleeper.isStopped) return null
     const formed = responses.filter(({ formation }) => formation !== null)
     if (formed.length > 0) return await this.#joinExistingCluster(formed)
-    return await this.#bootstrapCluster(responses, earliestFoundingMs)
+    return await this.#foundCluster(responses, earliestFoundingMs)
   }
 
-  async #queryVoterClusterState(nodeId: NodeId): Promise<PeerDiscoveryResponse | null> {
+  async #probeOtherController(nodeId: NodeId): Promise<PeerProbeResponse | null> {
     const { connectPeer, directory, configuredVoters: voters, log } = this.#context
     try {
       const connection = await connectPeer(nodeId)
@@ -173,7 +174,7 @@ export class ClusterFormation {
   }
 
   /** Joins an existing cluster: as an initial voter, or as a learner. */
-  async #joinExistingCluster(responses: readonly PeerDiscoveryResponse[]): Promise<QuorumMembership | null> {
+  async #joinExistingCluster(responses: readonly PeerProbeResponse[]): Promise<QuorumMembership | null> {
     const { nodeId, directory } = this.#context
     const formation = responses[0]!.formation!
     const clusters = new Map(
@@ -233,9 +234,12 @@ export class ClusterFormation {
     })
   }
 
-  /** Bootstraps a new cluster if all voters responded with the same voter list and this node has the lowest id. */
-  async #bootstrapCluster(
-    responses: readonly PeerDiscoveryResponse[],
+  /**
+   * Founds a cluster if all voters have responded with the same voter list and distinct directories, this node has the lowest id and no
+   * cluster id, and no member of an existing cluster has connected to it. Otherwise it returns null, and the caller probes again.
+   */
+  async #foundCluster(
+    responses: readonly PeerProbeResponse[],
     earliestFoundingMs: number,
   ): Promise<QuorumMembership | null> {
     const { configuredVoters: voters, nodeId, directory, clock } = this.#context

@@ -75,7 +75,7 @@ export class LineageGuard {
 
   /**
    * Starts the *survey*, which asks the other controllers for their summaries; call it at the start. This node's disk may be an old copy,
-   * so the node elects nobody until all of them have said what they have committed, or the timeout has passed.
+   * so the node elects nobody until all of them have said what they have committed, the timeout has passed, or it has accepted a leader.
    */
   survey(
     peerIds: readonly NodeId[],
@@ -118,8 +118,9 @@ export class LineageGuard {
   }
 
   /**
-   * Call with each Raft message before Raft sees it. Records what the message shows about its sender, and decides whether Raft gets it.
-   * A leader's messages are dropped until its history has been accepted for the term. All other messages are delivered.
+   * Call with each Raft message before Raft sees it. Records what the message shows about its sender, and decides whether Raft gets it. The
+   * messages of a leader of the current or a later term are dropped until its history has been accepted for that term. All other messages
+   * are delivered. Votes are withheld separately: Raft calls `mayLead`, as wired in voter.ts.
    */
   onMessage(message: Message, sender: IncarnationId, summary: LogSummary | undefined): 'deliver' | 'drop' {
     const { type, from, term } = message

@@ -221,7 +221,7 @@ export class SnapshotGenerator {
   /** The state that is being written. */
   #pending: SnapshotState | null = null
 
-  /** @param onWritten called once a snapshot is durable */
+  /** @param onWritten called once a snapshot is durable; controller.ts then drops the log entries that it covers */
   constructor(context: ControllerContext, files: SnapshotFiles, onWritten: (snapshot: Snapshot) => void) {
     this.#context = context
     this.#tasks = context.tasks.child()

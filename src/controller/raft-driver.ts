@@ -306,7 +306,10 @@ export class RaftDriver {
     this.#pendingReads.resolve(ready.reads)
   }
 
-  /** Persists the queued Ready batches in order. Those that arrive during a write are merged into the next write. */
+  /**
+   * Persists the queued Ready batches in order. Those that arrive during a write are merged into the next write. After a transient failure,
+   * such as a full disk, their state goes back to the front of the queue for a retry. Any other failure ends the process.
+   */
   async #runWriteLoop(): Promise<void> {
     // Yield once, so that the caller assigns `#writeLoop` before this loop can reset it.
     await Promise.resolve()

@@ -38,7 +38,7 @@ interface PeerConnection {
   hasWarnedVersionTooOld: boolean
 }
 
-/** How the connections reach the rest of the quorum member, which is built after them. */
+/** How the connections reach the rest of the quorum member, which is built after them. voter.ts wires these callbacks. */
 interface Member {
   readonly urlInMetadata: (nodeId: NodeId) => string | null
   /** The metadata version that a peer must support to receive the log. */
@@ -66,7 +66,10 @@ export class RaftPeers {
     this.setVoters(this.#context.initialVoters)
   }
 
-  /** Keeps reconnecting to these voters, and to the configured controllers, which may know the current voters. Other connections are not reopened. */
+  /**
+   * Keeps reconnecting to these voters, and to the configured controllers, which may know the current voters. A connection to any other
+   * node is reopened only while messages are queued for it.
+   */
   setVoters(voterIds: readonly NodeId[]): void {
     const { configuredVoters, nodeId: own } = this.#context
     this.#alwaysReconnectedPeers = new Set(
@@ -112,7 +115,10 @@ export class RaftPeers {
     peer.queuedMessages.push(message)
   }
 
-  /** Whether the connection to this incarnation (process run) of the node closed or was refused; false if none was attempted. */
+  /**
+   * Whether this incarnation (process run) of the node seems gone: the connection closed or was refused, or it leads to another
+   * incarnation. It is false if no attempt to connect has ended yet.
+   */
   isDown(nodeId: NodeId, incarnationId: IncarnationId): boolean {
     const peer = this.#peerConnections.get(nodeId)
     if (peer === undefined) return false

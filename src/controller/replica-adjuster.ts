@@ -59,7 +59,7 @@ export class ReplicaAdjuster {
    */
   #hasWork = false
   #lastStepMs = 0
-  /** The measurement that a step is waiting for. */
+  /** The measurement of partition sizes that a step is waiting for; null if no step waits. */
   #measuring: Promise<void> | null = null
 
   constructor(context: QuorumContext) {
@@ -160,6 +160,10 @@ export class ReplicaAdjuster {
     this.#timer ??= this.#context.tasks.spawnAfter(STEP, STEP_DELAY_MS, (run) => this.#step(run))
   }
 
+  /**
+   * Finds the topics to adjust, measures the partitions that are to grow, and commits the reassignments that can start. Those change the
+   * metadata, as does their completion, and each such change schedules the next step.
+   */
   async #step(run: TaskRun): Promise<void> {
     const { controller, clock } = this.#context
     this.#timer?.cancel()

@@ -50,7 +50,7 @@ interface Removal {
   readonly ended: Deferred<void>
   failureCount: number
   retryAtMs: number
-  /** Why the check keeps failing. */
+  /** Why the check keeps failing; absent until it has failed twice. */
   reason?: string
 }
 

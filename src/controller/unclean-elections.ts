@@ -225,6 +225,7 @@ function idsOf({ topic, partition }: TopicAndPartitionImage): TopicPartition {
   return { topicId: topic.topicId, partition: partition.partition }
 }
 
+/** Names one period without a leader. It includes the leader epoch, so the wait begins anew if the partition loses a leader again. */
 function waitKey({ topic, partition }: TopicAndPartitionImage): string {
   return `${topic.topicId}/${partition.partition}@${partition.leaderEpoch}`
 }
