@@ -2,6 +2,12 @@
 // through SyncGroup. Invariant: a generation is committed before any member receives its assignment. So a new coordinator resumes from the
 // last stored generation, and members that were ahead of it own nothing new and rejoin.
 //
+// A rebalance takes the group through these phases, which Kafka calls PreparingRebalance, CompletingRebalance and Stable:
+// 1. `joining` begins when a member joins, leaves or expires. It ends with a new generation once all members have sent JoinGroup, or the
+//    rebalance timeout has passed. The group is `empty` if no member is left.
+// 2. `syncing` lasts until the leader's SyncGroup brings the assignments, which are stored.
+// 3. In `stable`, each SyncGroup gets its assignment at once.
+//
 // The methods do no I/O. They put the records to store and the responses to send into `ctx`. A JoinGroup or SyncGroup stays pending, as the
 // member's `pendingRequestId`, until `respond` is called for it.
 import { equalBytes } from '../../base/bytes.ts'
@@ -230,6 +236,7 @@ export class ClassicGroup {
     this.#pendingMemberIdExpiryMs.delete(info.memberId)
     if (!skipsRebalance) this.#prepareRebalance(ctx)
     this.#members.set(info.memberId, member)
+    // Case 4, and then the three forms of case 3.
     if (!skipsRebalance) this.#onJoin(member, ctx)
     else if (!isTakeover) respond(member, this.#joinResult(member), ctx)
     else if (request.canSkipAssignment)

@@ -30,8 +30,10 @@ export class CommittedOffsets {
   readonly #groupId: string
   readonly #topics: OffsetsByTopic
   /**
-   * Maps the name of a deleted topic that the group consumed to the recreated topic's id; null until it is recreated, which hides its
-   * offsets.
+   * The topics whose stored offsets do not simply belong to a topic that exists, by name:
+   * - No entry: the offsets are reported as they are.
+   * - null: the offsets are hidden, because the topic was deleted, or a restore has yet to create it.
+   * - An id: the topic was recreated with this id, under which `all` reports its placeholders.
    */
   readonly #recreatedTopicIds = new Map<TopicName, TopicId | null>()
   /** Created lazily, because most groups use no transactions. */
@@ -152,6 +154,7 @@ export class CommittedOffsets {
         continue
       }
       const recreated = ctx.catalog.byName(topic)
+      // `newest` is the latest offset that belongs to a deleted topic of this name. Without one, nothing needs a placeholder.
       let newest: CommittedOffset | null = null
       for (const committed of offsets.values())
         if (
@@ -191,6 +194,7 @@ export class CommittedOffsets {
     }
   }
 
+  /** The offsets that are neither hidden nor negative, including the placeholders of recreated topics. */
   all(): readonly OffsetView[] {
     return [...this.byTopic].flatMap(([topic, offsets]) =>
       Array.from(offsets, ([partition, committed]) => {
@@ -200,6 +204,7 @@ export class CommittedOffsets {
     )
   }
 
+  /** Unlike `all`, it returns only offsets that were committed under the requested topic id, and so no placeholders. */
   select(requested: PartitionSet, catalog: TopicCatalog): readonly OffsetView[] {
     const found = new Map<CommittedOffset, OffsetView>()
     for (const { topicId, partitions } of requested) {
@@ -243,8 +248,9 @@ export class CommittedOffsets {
     for (let partition = 0; partition < count; partition++) {
       if (this.isUnstable(topic, partition)) continue
       const stored = this.get(topic, partition)
-      // A partition without an offset gets a placeholder while the group is below its limit, and partition 0 gets one in any case. A stored
-      // offset is replaced unless it belongs to the recreated topic, or already is this placeholder.
+      // - Nothing is stored: partition 0 gets a placeholder in any case, and the others while the group is below its limit.
+      // - The stored offset has the id of the recreated topic: it stays.
+      // - It has an old id: it is replaced, unless its offset, epoch and metadata show that it already is this placeholder.
       const needsPlaceholder =
         stored === undefined
           ? partition === 0 || this.#size < PARTITIONS_PER_GROUP_MAX

@@ -60,7 +60,10 @@ interface CommitError {
   readonly detail: string
 }
 
-/** An error or null for each offset of a commit. */
+/**
+ * An error or null for each offset of a commit. It is also null for a skipped one: a needless starting offset, or a lower one without
+ * `rewind`.
+ */
 export type CommitResults = readonly (CommitError | null)[]
 
 /** Kafka refuses a group of another kind with the first code, except in a join. The native protocol always uses the second. */
@@ -104,11 +107,12 @@ export class Group {
     return this.#shareGroup
   }
 
-  /** The members of whichever kind of group this is. */
+  /** The members of whichever kind of group this is, including a share group. */
   get anyMembership(): Membership | ClassicGroup | ShareMembership {
     return this.#shareGroup?.members ?? this.activeMembership
   }
 
+  /** The members that use the consumer protocol. It is empty in a group of another kind. */
   get members(): Membership {
     return this.#consumerMembership
   }
@@ -117,6 +121,7 @@ export class Group {
     return this.#classicGroup
   }
 
+  /** The members of the classic group, or else those of the consumer protocol. It never has those of a share group. */
   get activeMembership(): Membership | ClassicGroup {
     return this.#classicGroup ?? this.#consumerMembership
   }

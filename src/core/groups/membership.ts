@@ -2,6 +2,9 @@
 // towards it. Native clients and Kafka clients can both be members. The methods do no I/O: they add to `ctx` the records to store, and the
 // members to notify.
 //
+// A partition changes its owner over several heartbeats (`reconcile`). The old owner learns that it must give the partition up, which is
+// then `revoking`. Once it no longer reports the partition as owned, the new owner is asked for an early heartbeat, which assigns it.
+//
 // Invariant: each partition has at most one owner. A member that regains a partition gets it in a higher epoch, which fences its earlier
 // commits.
 import { assert } from '../../base/assert.ts'
@@ -321,6 +324,10 @@ export class Membership {
     return changed.length > 0
   }
 
+  /**
+   * Handles a heartbeat with epoch 0. The member may replace an `existing` one with its member id, or a `duplicate`: the disconnected
+   * earlier process of a static member. It inherits their target partitions, and owns none until `heartbeat` has reconciled it.
+   */
   #join({ memberId, owned }: Heartbeat, subscription: Subscription, ctx: CoordinatorContext): Member {
     const { metadata } = subscription
     if (owned.some(({ partitions }) => partitions.length > 0))
@@ -436,6 +443,10 @@ export class Membership {
     records.push({ type: 'assignment', ...tombstone }, { type: 'member', ...tombstone })
   }
 
+  /**
+   * Changes what the member owns, sets its deadline for revoking, and asks the next owners of freed partitions for an early heartbeat.
+   * Unlike `#storeAssignment`, it writes no record.
+   */
   #setAssignment(member: Member, current: CurrentAssignment, ctx: CoordinatorContext): void {
     const before = member.current
     member.current = current

@@ -148,6 +148,7 @@ export class PermitPool {
     return {
       grant: {
         count,
+        // A leader that got nothing while others got offers reports again soon, in case they miss their offers.
         reportAfterMs:
           offered.length > 0 && count === 0 && wantedCount > 0 ? 2 * OFFER_MIN_MS : this.#reportIntervalMs,
         rateWaitMs: Math.ceil(missingTokens * msPerToken),
@@ -206,9 +207,12 @@ export class PermitPool {
   }
 
   /**
-   * Divides what is free among the waiting partitions, priority by priority. Those of one priority (`peers`) get equal shares in the order
-   * of their turns, raised to `grantMin` where they can use that many. Only the caller can be granted its part (`count`); the others are
-   * offered theirs. If the bucket runs out before the caller is served, `missingTokens` says how many tokens must accrue first.
+   * Divides what is free among the waiting partitions. `rank` splits them into at most two groups of `peers`, the most urgent and the
+   * others, and says which goes first. Peers get equal shares in the order of their turns, raised to `grantMin` where they can use that
+   * many.
+   *
+   * Only the caller can be granted its part (`count`); the others are offered theirs. If the bucket runs out before the caller is served,
+   * `missingTokens` says how many tokens must accrue first.
    */
   #takeTurns(
     caller: PartitionKey,

@@ -145,7 +145,7 @@ const SHARE_MEMBER_VALUE = struct({
 
 /**
  * `startRule` says where the queue begins in partitions without a state. `startRecoveryCount` is the number of forced recoveries that the
- * cluster had had when that rule was set. Field 6 is skipped and must not be used again: release 0.6.0 set it in a queue that the
+ * cluster had had when that rule was set. Tag 6 is skipped and must not be used again: release 0.6.0 set it in a queue that the
  * cancellation of a job had created. Such a queue opens like one that a reset has created, and so keeps its cancellations.
  */
 const TOPIC_VALUE = struct({

@@ -39,6 +39,7 @@ export function evictMembers(
     group.members.leave({ memberId, willReturn: false }, ctx)
     group.share?.members.leave(memberId, ctx)
   }
+  // Each `leave` has reported that the member left, so replace that reason.
   const evicted = ctx.removed.splice(reportedCount)
   for (const { memberId } of evicted) ctx.removed.push({ memberId, reason })
 }

@@ -136,6 +136,7 @@ export class ShareGroup {
     return this.states.get(partitionKey(topicId, partition))?.state ?? null
   }
 
+  /** Handles the heartbeat of a Kafka member. Unlike a native worker, it brings no options, and gets an assignment. */
   heartbeat(request: ShareHeartbeat, caller: ShareCaller, ctx: CoordinatorContext): ShareHeartbeatResult {
     const { memberId, memberEpoch, clientId, host } = request
     const known = memberEpoch === 0 ? undefined : this.members.validateMember(memberId, memberEpoch)
@@ -158,7 +159,7 @@ export class ShareGroup {
 
   /**
    * Handles a native worker's heartbeat. Returns the conflicts: the options that the worker asks for and the queue does not use. A worker
-   * that joins also gets the conflicts of the other workers, because its own options may just have replaced theirs.
+   * that joins or changes its topics also gets the conflicts of the other workers, because its own options may just have replaced theirs.
    */
   queueHeartbeat(
     request: QueueHeartbeat,

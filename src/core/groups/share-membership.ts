@@ -2,6 +2,9 @@
 //
 // No member owns a partition, so nothing is ever revoked, and assignments and member epochs need not be stored. A new coordinator assigns
 // again in a new group epoch, and accepts any earlier epoch from the members that it restored.
+//
+// There are three epochs. The group epoch rises when Kafka's members or their topics change. The assignment epoch catches up with it when
+// the assignor runs, and a member's epoch catches up with the assignment epoch at its next heartbeat.
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionKey, TopicName } from '../../model/ids.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'

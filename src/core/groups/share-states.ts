@@ -7,6 +7,8 @@
 // limit or a rate limit, a write also requests permits, each of which allows the leader to deliver one job.
 //
 // A load and a write each have a `sequence` number, by which a request that arrives after a later one is recognized.
+//
+// `RetryProgress`, at the end, keeps states that outlive their group.
 import { applyPatch } from '../../base/byte-patch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
@@ -144,6 +146,7 @@ export class ShareStates {
       state: nextState,
       permits: isLimited ? (decision?.stored ?? before.permits) : undefined,
     }
+    // A write that changes neither jobs nor permits needs no record. Any other is stored as a patch or as the whole state.
     if (state === null && after.permits === before.permits) this.#partitions.set(key, after)
     else if (state?.isPatch) this.#putPatch(request, after, state.snapshot, ctx)
     else this.#put(request, after, ctx)

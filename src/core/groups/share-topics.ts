@@ -2,6 +2,8 @@
 // dead-letter topic, because failed records would circle forever (Q-23).
 //
 // A refused change has no effect, because the `TopicChanges` are first computed, and `validateAndApply` checks all before it applies any.
+//
+// `findPolicyConflicts`, at the end, finds the workers that have asked for other options than those in effect.
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicName, TopicPartition } from '../../model/ids.ts'
 import { SHARE_POLICY_CONFLICTS_MAX, TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
@@ -172,8 +174,10 @@ export class ShareTopics {
   }
 
   /**
-   * The brokers write dead letters with their own permissions. So whoever connects a topic to a dead-letter topic must be
-   * allowed to copy the records there.
+   * Refuses a new topic that is one of the group's dead-letter topics, and a new dead-letter topic that the group reads.
+   *
+   * The brokers write dead letters with their own permissions. So whoever connects a topic to a dead-letter topic must also be allowed to
+   * copy the records there.
    */
   #validateDeadLetters(
     topic: TopicName,
@@ -206,7 +210,8 @@ function mergeOptions(
   leftOut: readonly ResettableOption[],
   config: QueueConfig,
 ): QueueOptions {
-  // Where nobody has decided what becomes of failed jobs, the worker's default applies, which keeps them.
+  // A null `deadLetterTopic` means that nobody has decided what becomes of failed jobs, and '' that they are discarded. In the first case,
+  // the worker's default applies, which keeps them.
   const isDecided = stored !== undefined && (stored.deadLetterTopic ?? config.deadLetterTopic) !== null
   const kept = leftOut.filter((name) => name !== 'deadLetterTopic' || isDecided)
   const merged = {

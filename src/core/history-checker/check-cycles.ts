@@ -4,7 +4,7 @@
 // client.
 //
 // An edge of the graph means that one operation must precede another (after Elle by K. Kingsbury):
-// - `ww`: it wrote a record at a lower offset of the same partition.
+// - `ww`: it wrote a record at a lower offset of the same partition. The graph has these edges only with the option `wwEdges`.
 // - `wr`: it wrote a record that the other read.
 // - `process`: the same client ran it first, and it succeeded (`ok`).
 // - `realtime`: it succeeded before the other began.

@@ -14,7 +14,7 @@ export type HistoryValue = string | number
 
 export type SeenRecord = readonly [offset: number, value: HistoryValue]
 
-/** A send. The offset is absent if unknown. A known offset counts even if the operation did not complete as `ok`. */
+/** A send. The offset is absent if unknown. If the outcome is `info`, a known offset counts once a value of the operation was read. */
 export type SendMicroOp = readonly ['send', TopicPartitionKey, HistoryValue, (number | null)?]
 
 /** A poll and, once it has completed, the records that it returned, by partition and in order. */

@@ -44,7 +44,7 @@ export class KeyTail implements OffsetRange {
   }
 
   add(hash: KeyHash, entry: KeyEntry): void {
-    if (this.#count === this.#links.length) this.#keep(0, this.#count, this.#count + 1)
+    if (this.#count === this.#links.length) this.#rebuild(0, this.#count, this.#count + 1)
     writeEntry(this.#words, this.#count * ENTRY_WORDS, hash, entry)
     this.#link(this.#count++)
   }
@@ -69,12 +69,12 @@ export class KeyTail implements OffsetRange {
   }
 
   removeBelow(offset: Offset): void {
-    this.#keep(this.#countBelow(offset), this.#count)
+    this.#rebuild(this.#countBelow(offset), this.#count)
     this.startOffset = offset
   }
 
   truncateTo(offset: Offset): void {
-    this.#keep(0, this.#countBelow(offset))
+    this.#rebuild(0, this.#countBelow(offset))
     this.endOffset = offset
   }
 
@@ -100,8 +100,8 @@ export class KeyTail implements OffsetRange {
     return count
   }
 
-  /** Rebuilds the arrays and the hash table with only the entries from number `start` up to `end`. */
-  #keep(start: number, end: number, capacityMin = end - start): void {
+  /** Rebuilds the arrays and the hash table with only the entries from number `start` up to `end`, and room for `capacityMin`. */
+  #rebuild(start: number, end: number, capacityMin = end - start): void {
     const capacity = capacityMin === 0 ? 0 : Math.max(CAPACITY_MIN, 2 ** Math.ceil(Math.log2(capacityMin)))
     const kept = this.#words.subarray(start * ENTRY_WORDS, end * ENTRY_WORDS)
     this.#words = new Int32Array(capacity * ENTRY_WORDS)

@@ -1,5 +1,5 @@
-// The runs of a key index: their file format, the search in one, and which to keep, merge or build again. A *run* is an immutable file with
-// the sorted entries of one range of offsets. Lists of runs are oldest first.
+// The runs of a key index: their file format, the search in one, their Bloom filters, and which to keep, merge or build again. A *run* is
+// an immutable file with the sorted entries of one range of offsets. Lists of runs are oldest first.
 //
 // A run consists of 4 KiB blocks in the machine's byte order: a header block, and then blocks of 170 entries. The last word of a block is
 // its CRC-32C, seeded with the run's id and the block's number, so that a block in the wrong place fails the check too. The header has

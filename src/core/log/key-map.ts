@@ -1,5 +1,5 @@
 // Maps each key to its latest offset in bounded memory, for compaction (Kafka: SkimpyOffsetMap). It stores and compares whole
-// keys, because a hash collision would lose the latest value of a key. An entry takes 16 bytes plus its key.
+// keys, because a hash collision would lose the latest value of a key. An entry takes a slot of 16 bytes, plus its key and its length.
 import { assert } from '../../base/assert.ts'
 import type { Offset } from '../../model/ids.ts'
 import { COMPACTION_KEY_MAX_BYTES } from '../../model/limits.ts'

@@ -2,8 +2,11 @@
 // the batches that it writes, so a new leader recognises a retry that the old one has appended (ADR 27). Only a leader checks a batch
 // against it.
 //
-// When memory is short, the least recently seen producers are evicted before they expire. The log keeps only a summary of them, and refuses
-// a batch that may be one of their retries. A marker is the control batch that ends a transaction.
+// The state has two layers. A leader calls `check`, and then `onAppendQueued`, so that the next check sees the batch before it is on disk.
+// `onBatchesWritten` moves it into the written state, of which snapshots are made. If the write fails, `discardQueuedAppends` forgets it.
+//
+// When memory is short (`ProducerBudget`), the least recently seen producers are evicted before they expire. The log keeps only a summary
+// of them, and refuses a batch that may be one of their retries. A marker is the control batch that ends a transaction.
 import {
   type BatchSequence,
   baseOffsetOf,
@@ -149,6 +152,12 @@ export class ProducerState {
     return original
   }
 
+  /**
+   * Returns the original of a duplicate, returns null for a batch to append, or throws. The sequence that the batch must begin at is:
+   * - any, if the log knows no sequence of the producer, with the exceptions below;
+   * - 0, in a new producer epoch;
+   * - otherwise the next one, unless the batch equals one of the last five.
+   */
   #checkSequence(
     bytes: Uint8Array,
     sequence: BatchSequence,

@@ -63,6 +63,7 @@ export class TransactionState {
   >()
   #pendingRebuild: PendingRebuild | null
   #unconfirmedBelow: Offset
+  /** The argument of the last call of `lastStableOffset`. No ended ranges are merged across it. */
   #lastHighWatermark: Offset = 0
 
   constructor(snapshot?: TransactionSnapshot) {

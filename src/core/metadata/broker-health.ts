@@ -32,12 +32,15 @@ export interface HealthReport {
 interface BrokerState extends Omit<HealthReport, 'replicasMax'> {
   /** Since when every heartbeat of the broker was punctual, and found witnesses against it; null if the last one did not. */
   readonly witnessedSinceMs: number | null
+  /** Whether that has lasted for MISSED_AFTER_MS. Only then does `witnessesAgainst` name the witnesses. */
   readonly isMissed: boolean
+  /** Whether the broker was missed, and two of its witnesses reach each other, which shows that the fault is its own. */
   readonly takesNoConnections: boolean
 }
 
 export class BrokerHealth {
   readonly #states = new Map<NodeId, BrokerState>()
+  /** The brokers that have a full disk, are sidelined, or cannot reach another broker. So every witness is among them. */
   readonly #unhealthyBrokers = new Set<NodeId>()
   /** Each broker's replica limit. Kept for fenced brokers too, since they can still be assigned replicas. */
   readonly #replicaLimitByBroker = new Map<NodeId, number>()
@@ -72,7 +75,7 @@ export class BrokerHealth {
   ): void {
     if (replicasMax !== undefined) this.#replicaLimitByBroker.set(brokerId, replicasMax)
     const before = this.#states.get(brokerId)
-    // A broker that stands still is missed too. It is fenced if that lasts, and otherwise nothing should move.
+    // Nobody can reach a broker while it is paused, so its witnesses do not count then. It is fenced if the pause lasts.
     const witnesses = vitals?.wasPaused === false ? this.#witnesses(brokerId) : []
     const witnessedSinceMs = witnesses.length === 0 ? null : (before?.witnessedSinceMs ?? nowMs)
     const isMissed = witnessedSinceMs !== null && nowMs - witnessedSinceMs >= MISSED_AFTER_MS

@@ -66,7 +66,7 @@ export interface BrokerImage {
   readonly rack: string | null
   /** The machine on which the broker runs; absent if it is unknown. */
   readonly host?: string | undefined
-  /** A cordoned broker is assigned no new replicas. Persists across registrations. */
+  /** A cordoned broker is assigned no new replicas. This outlasts a registration, unless a forced recovery has set it. */
   readonly cordoned: boolean
   /** The highest metadata version that the broker supports (model/metadata-format-changes.ts). */
   readonly metadataVersion: number
@@ -81,7 +81,7 @@ export interface BrokerImage {
 /** A standby has no vote, and copies every partition without being among its replicas (ADR 111). */
 export interface StandbysImage {
   readonly nodeIds: readonly NodeId[]
-  /** The data directories of removed standbys. A node with one of them may register only if it is made a standby again. */
+  /** The data directories of removed standbys. decide-brokers.ts refuses to register a node with one of them. */
   readonly removedDirectoryIds: readonly DirectoryId[]
 }
 

@@ -84,7 +84,8 @@ export function brokerEligibilityWithOverride(
  * A broker that no longer serves leaves the ISR, even as its last member. If the ISR is then below min.insync.replicas, the broker moves to
  * the ELR. The leader stays while it is in the ISR, unless `handsOver` is set. Otherwise the new leader is:
  * - the first ISR member, in replica order, that may lead;
- * - or else an ELR member (see `electFromElr`), which becomes the only ISR member.
+ * - or else an ELR member whose log crash recovery has not truncated, unless `comparesLogs` is set. It becomes the only ISR member;
+ * - or else the longest truncated log (see `electFromElr`), if all replicas are in the ELR.
  *
  * Any other choice needs a look at the replicas' logs. The partition then has no leader until decide-unclean-recovery.ts or an operator
  * elects one.

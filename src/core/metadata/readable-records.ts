@@ -1,5 +1,6 @@
 // Keeps the metadata readable for the release to which the operator may roll back. Decisions always produce the newest record format.
-// Until an upgrade is finalized, this module rewrites their records in the previous format, or refuses the change.
+// Until an upgrade is finalized, this module rewrites their records in the previous format, or refuses the change. It also finds the nodes
+// that are too old for a metadata version.
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import {
@@ -12,8 +13,10 @@ import type { Cause, MetadataRecord } from './metadata-records.ts'
 type RecordType = MetadataRecord['type']
 
 /**
- * What one metadata version added: a record type, a record field, or a new kind of `cause`, the reason that is stored with a change. A
- * reader below that version gets the kind `before` instead. A field needs the new version unless its value is `without`.
+ * What one metadata version added, and what that means for a reader below that version:
+ * - a kind of `cause`, the reason that is stored with a change. The reader gets the kind `before` instead.
+ * - a field. The record needs the new version, unless the field's value is `without`.
+ * - a record type. The record always needs the new version.
  */
 type FormatChange =
   | { readonly cause: Cause['kind']; readonly before: Cause['kind'] }
@@ -74,7 +77,7 @@ export function finalizedVersion({ metadataVersion }: Pick<ClusterImage, 'metada
   return Math.max(metadataVersion, LAST_AUTOMATIC_METADATA_VERSION)
 }
 
-/** Downgrades records so that a rollback stays possible. Throws UNSUPPORTED_VERSION if one has no previous format. */
+/** Replaces the cause kinds that a rollback could not read. Throws UNSUPPORTED_VERSION if a record's type or field is too new. */
 export function inFinalizedFormats(
   image: Pick<ClusterImage, 'metadataVersion'>,
   records: readonly MetadataRecord[],
@@ -127,7 +130,7 @@ export interface QuorumMember {
   readonly metadataVersion: number | null
 }
 
-/** Returns no nodes once the log contains that version, since a node that cannot read it is refused from then on. */
+/** The brokers and controllers that cannot read `version`. Empty once the log contains it, since such a node is refused from then on. */
 export function nodesBelowMetadataVersion(
   image: ClusterImage,
   version: number,

@@ -129,7 +129,7 @@ export function mostRecentLog(
  * because deletions go on below min.insync.replicas.
  *
  * But an unclean election or a forced recovery gives up deletions along with records. So the start of a log that has not followed that
- * decision does not count, even if it is the latest.
+ * decision does not count, even if it is the latest, unless none of them has followed it.
  */
 function validStartOffset(equal: readonly ReportedLog[], partition: PartitionImage): Offset {
   const preferring = (

@@ -3,7 +3,7 @@
 // A backup first takes a cut, which notes the high watermark and the last stable offset of each partition. The leader then uploads its log
 // up to there, in steps. The objects below the last stable offset are the stable prefix, which can be shared with tiering and with later
 // backups. Meanwhile retention, compaction or an unclean election can change the log. If the log no longer has what it had at the cut, the
-// backup must take a new cut.
+// backup must take a new cut. Start at `planBackupStep`. `BackupTail` then ends the transactions that were open at the cut.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { writeBaseOffsetAndEpoch } from '../../formats/record/batch-format.ts'
 import { buildMarker } from '../../formats/record/special-batches.ts'
@@ -31,7 +31,7 @@ export interface BackupLogView {
 type BackupStepPlan =
   /**
    * `extend`: upload towards the cut's last stable offset. `finish`: upload the rest, if there is any. `cut-again`: the cut can no longer
-   * be completed.
+   * be completed. `prefix` has the objects to build on.
    */
   | { readonly action: 'extend' | 'finish'; readonly prefix: StablePrefix }
   | { readonly action: 'cut-again'; readonly prefix: StablePrefix | null; readonly reason: string }
@@ -87,7 +87,8 @@ export function rewriteSinceCut(cut: PartitionCut, log: BackupLogView): string |
 
 /**
  * The objects to build on: the uploaded prefix if it is reusable, else the cut's `tiered` objects (its remote log), else none. Objects
- * qualify only if they reach the first offset that the leader can still read.
+ * qualify only if they reach the first offset that the leader can still read. The other fields of a prefix note the state of the cut and
+ * the log, by which `isReusable` later tells whether it is outdated.
  */
 function choosePrefix(cut: PartitionCut, uploaded: StablePrefix | null, log: BackupLogView): StablePrefix {
   const { highWatermark, lastEpoch, tiered } = cut

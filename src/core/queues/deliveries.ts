@@ -1,6 +1,10 @@
 // How a delivery of a queue's records ends: with its member's acknowledgement, or without one. Each transition takes a range of acquired
-// records, and returns it in the next state, or null if the records are finished. A delivery is *abandoned* if it ends with an expired lock
-// or a lost connection, which limits how its records are delivered next.
+// records, and returns it in the next state, or null if the records are finished:
+// - `returned` makes them available at once, and `postponed` after a delay. The delivery does not count as an attempt.
+// - `released` makes them available after a backoff, and `abandoned` at once. At the delivery count limit, both lead to `failed`.
+// - `failed` gives them up for good.
+//
+// A delivery is *abandoned* if it ends with an expired lock or a lost connection, which limits how its records are delivered next.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { FailureReason } from '../../model/queues/dead-letter-format.ts'

@@ -38,6 +38,7 @@ export interface PermitDemand {
 }
 
 export class HeldPermits {
+  /** The permits that were granted, and are neither used nor given back. */
   #count = 0
   /** The permits used since the start of the last confirmed report. */
   #usedCount = 0
@@ -49,10 +50,10 @@ export class HeldPermits {
    * From when the partition may ask for permits. It is NEVER after permits went unused, until a fetch shows that a member has a free slot.
    */
   #wantsFromMs = 0
-  /** The last report that was built, until `onGrant` gets its response. */
+  /** The last report that was built, to which the next `onGrant` responds. */
   #sent: { readonly report: PermitReport; readonly usedCount: number; readonly atMs: number } | null = null
   /** What the coordinator knows; null before the first confirmed report. */
-  #known: Omit<PermitReport, 'usedCount'> | null = null
+  #lastConfirmed: Omit<PermitReport, 'usedCount'> | null = null
   #expiresAtMs: number
   /** Whether the last write was so slow that the next report asks for a longer timeout. */
   #isSlow = false
@@ -77,7 +78,7 @@ export class HeldPermits {
 
   /** Whether the coordinator has granted less than the partition wanted. */
   get awaitsTurn(): boolean {
-    return this.#known !== null && this.#known.wantedCount > 0
+    return this.#lastConfirmed !== null && this.#lastConfirmed.wantedCount > 0
   }
 
   use(count: number): void {
@@ -113,7 +114,7 @@ export class HeldPermits {
 
   /** When the next report is due: 0 for at once, and Infinity if none is needed. */
   nextReportMs(demand: PermitDemand): number {
-    const known = this.#known
+    const known = this.#lastConfirmed
     if (known === null || this.#wantsSpares) return 0
     const { lockCount } = demand
     const keptCount = this.#keptCount(demand)
@@ -153,7 +154,7 @@ export class HeldPermits {
       lockCount,
       unusedCount: this.#count,
       // The first report counts every permit as used, because an earlier leader may have used all of its permits.
-      usedCount: this.#known === null ? Number.MAX_SAFE_INTEGER : this.#usedCount,
+      usedCount: this.#lastConfirmed === null ? Number.MAX_SAFE_INTEGER : this.#usedCount,
       wantedCount,
       spareCount: isActive ? readyCount - this.#count - wantedCount : 0,
       isSlow: this.#isSlow,
@@ -176,7 +177,7 @@ export class HeldPermits {
     this.#usedCount -= usedCount
     this.#sparesMax = sparesMax
     this.#wantsSpares = false
-    this.#known = {
+    this.#lastConfirmed = {
       lockCount: report.lockCount,
       unusedCount: report.unusedCount + count,
       wantedCount: Math.max(0, report.wantedCount - count),
@@ -186,6 +187,7 @@ export class HeldPermits {
     this.#reportAtMs = Math.min(atMs + reportAfterMs, this.#rateDueMs ?? NEVER)
   }
 
+  /** The permits that the next report keeps: those that are needed now plus the spares, but no more than there are ready records. */
   #keptCount(demand: PermitDemand): number {
     return Math.min(this.#count, demand.readyCount, neededCount(demand) + this.#sparesMax)
   }

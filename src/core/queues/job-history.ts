@@ -111,6 +111,7 @@ export class JobHistory {
     this.#evict(list, this.entriesMax, Number.POSITIVE_INFINITY)
   }
 
+  /** Drops the oldest entries while there are more than `keptCount`, and stops at the first that reaches `belowOffset`. */
   #evict(list: MutableList, keptCount: number, belowOffset: Offset): void {
     const { entries } = list
     while (entries.length > keptCount && entries[0]!.lastOffset < belowOffset) {
@@ -120,7 +121,7 @@ export class JobHistory {
   }
 }
 
-/** The outcome of a job that has ended, and its last attempt. */
+/** The outcome of a job that has ended, and its last attempt, which is null if it is forgotten. */
 export function outcomeAt(
   history: JobHistoryState | undefined,
   offset: Offset,

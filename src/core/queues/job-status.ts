@@ -10,6 +10,7 @@ import type { SharePartitionState } from './share-partition.ts'
 
 interface OffsetStatus {
   readonly state: JobStatusState
+  /** The current or last attempt, or the next one of a job that waits. null if it is forgotten. */
   readonly attempt: number | null
   readonly lastError: string | null
   /** When the backoff ends, by the monotonic clock. */

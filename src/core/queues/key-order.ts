@@ -19,7 +19,7 @@ interface Entry {
   isAvailable: boolean
   /** The record's place in the line for turns, from when it became the first of its key. A retry keeps that place. */
   turn: number
-  /** The neighbours with the same hash. A collision only makes two keys take turns. */
+  /** The neighbours with the same hash. A collision only makes the records of two keys wait for each other. */
   previous: Entry | null
   next: Entry | null
 }

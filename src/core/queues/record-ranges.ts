@@ -31,7 +31,7 @@ export interface RecordRange extends OffsetRange {
   readonly deliveryCount: number
   /** Whether the last finished delivery ended without an acknowledgement, as when a record kills its worker. */
   readonly wasAbandoned: boolean
-  /** When the lock expires or the backoff ends, by the monotonic clock; else 0. */
+  /** When the lock expires or the backoff ends, by the monotonic clock. 0 in other states, and while a delivery waits to be stored. */
   readonly dueMs: number
   readonly lock: RecordLock | null
   /** Set in the state `archiving`. */
@@ -98,6 +98,7 @@ export class RecordRanges {
       const last = Math.min(range.lastOffset, lastOffset)
       const inside = first > last ? null : withOffsets(range, first, last)
       const changed = inside === null ? null : change(inside)
+      // Both are null for a neighbour outside the offsets. It stays as it is, like a range that the change has returned.
       if (changed === inside) {
         pieces.push(range)
         continue

@@ -67,6 +67,7 @@ export class ResponseBatches implements RecordSource {
     if (!run.hasRecords) return run
     const freeBytes = maxBytes - this.#sizeBytes
     const whole = { firstOffset: offset, lastOffset: run.lastOffset }
+    // A stored batch is sent whole, so only its first run adds bytes. With `cut`, each run adds the bytes of its own records.
     let { count, sizeBytes } = {
       count: run.lastOffset - offset + 1,
       sizeBytes: isSameBatch ? 0 : batch.stored.length,
@@ -170,7 +171,7 @@ export class ReadBatch {
     return { lastOffset, keyHashes: this.#keyHashes.subarray(index, index + lastOffset - offset + 1) }
   }
 
-  /** How many records of a run fit into `maxBytes` uncompressed, and their size. */
+  /** How many records of a run fit into `maxBytes` uncompressed, and their size. If none fits, the size is that of the first record. */
   fit(run: OffsetRange, maxBytes: number): { readonly count: number; readonly sizeBytes: number } {
     const total = run.lastOffset - run.firstOffset + 1
     if (this.#isStoredForm([run]) && this.stored.length <= maxBytes)

@@ -1,6 +1,7 @@
 // The state of one share group in one partition (KIP-932), at its leader: which records are delivered to whom, how often, and which are
 // finished. The unfinished records below `endOffset` are kept as ranges; each is available, acquired (locked by a member), in backoff, or
 // archiving (waiting for its dead letter). A delivery is abandoned if it ends with an expired lock or a lost connection.
+// Start at `acquire` and `acknowledge`. A function that changes a range returns null for records that are finished.
 //
 // Unlike in Kafka, the distance between the oldest unfinished record and the newest delivered one has no limit. Acquired records, records
 // in backoff, ranges and pending dead letters each have a limit of their own, so a slow record stops nothing (Q-06, Q-07).
@@ -311,6 +312,7 @@ export class SharePartition {
   acquire(request: AcquireRequest, source: RecordSource): AcquiredRecords[] {
     const { memberId, lockId, maxRecords, nowMs } = request
     const acquired: AcquiredRecords[] = []
+    // A lock with the due time 0 does not run yet. `settleDelivery` starts it.
     const dueMs = this.#persistsDeliveries ? 0 : nowMs + this.policy.lockDurationMs
     let offset = this.#firstOffsetFor(request)
     let freeCount = this.#freeCountFor(request.abandoned)
@@ -329,14 +331,14 @@ export class SharePartition {
       const lastOffset = Math.min(run.lastOffset, range.lastOffset)
       offset = lastOffset + 1
       if (!run.hasRecords) {
-        this.#takeOffsets(firstOffset, lastOffset, null)
+        this.#setRange(firstOffset, lastOffset, null)
         this.#revision++
         continue
       }
       const deliveryCount = range.deliveryCount + 1
       const lock = { memberId, lockId, durationMs: this.policy.lockDurationMs, weight }
       const locked: RecordRange = { ...range, lastOffset, state: 'acquired', deliveryCount, dueMs, lock }
-      this.#takeOffsets(firstOffset, lastOffset, this.#scheduled(locked))
+      this.#setRange(firstOffset, lastOffset, this.#scheduled(locked))
       appendAcquired(acquired, { firstOffset, lastOffset, deliveryCount })
       this.#counts.delivered += lengthOf(locked)
       this.permitCount -= lengthOf(locked)
@@ -459,7 +461,8 @@ export class SharePartition {
   }
 
   /**
-   * Cancels the records between the offsets, both inclusive and committed, that are in one of the states. Returns their number.
+   * Cancels the records between the offsets, both inclusive and committed, that are in one of the states. Returns their number. A record
+   * that a member holds keeps its range, with a cancelled lock, until that lock ends. Any other is finished at once.
    * @throws VltavaError POLICY_VIOLATION if that needs a range beyond the limit
    */
   cancel(firstOffset: Offset, lastOffset: Offset, states: readonly RecordState[]): number {
@@ -473,7 +476,7 @@ export class SharePartition {
         `The unfinished jobs of the partition are split into ${SHARE_STATE_RANGES_MAX} ranges, the most allowed. Let the workers catch up, or purge the queue.`,
       )
     if (lastOffset >= this.#endOffset)
-      this.#takeOffsets(this.#endOffset, lastOffset, { ...newRecords(this.#endOffset), lastOffset })
+      this.#setRange(this.#endOffset, lastOffset, { ...newRecords(this.#endOffset), lastOffset })
     let count = 0
     this.#ranges.update(firstOffset, lastOffset, (range) => {
       if (!states.includes(range.state) || range.lock?.isCancelled) return range
@@ -563,7 +566,10 @@ export class SharePartition {
     return offset !== null && this.#nextCandidate(request, offset, 1, 1) !== null ? offset : 0
   }
 
-  /** The first records at or after the offset that the member may get. */
+  /**
+   * The first records at or after the offset that the member may get: an available range, or else the new records from `endOffset` on. With
+   * order by key, only ready records qualify, and new ones must first pass `#scanKeys`. `freeCount` and `wanted` are as in `acquire`.
+   */
   #nextCandidate(
     { memberId, abandoned: filter = 'all' }: Pick<AcquireRequest, 'memberId' | 'abandoned'>,
     offset: Offset,
@@ -634,22 +640,23 @@ export class SharePartition {
     if (run === null) return false
     const lastOffset = Math.min(run.lastOffset, range.lastOffset)
     if (run.keyHashes !== null) {
-      if (firstOffset >= this.#endOffset) this.#takeOffsets(firstOffset, lastOffset, { ...range, lastOffset })
+      if (firstOffset >= this.#endOffset) this.#setRange(firstOffset, lastOffset, { ...range, lastOffset })
       order.add(firstOffset, run.keyHashes, state === 'available')
     } else if (state === 'acquired' || state === 'archiving')
+      // The record is gone from the log, but its job goes on. Its key is unknown, so it blocks no other.
       order.add(firstOffset, Int32Array.of(NO_KEY), false)
     else {
       // These offsets have no record here, but a replica that is compacted less may still have some, and deliver them as the next leader.
       // Their keys are unknown, so later records wait until it is stored that these offsets are finished.
       order.holdUnscanned()
-      this.#takeOffsets(firstOffset, lastOffset, null)
+      this.#setRange(firstOffset, lastOffset, null)
       this.#revision++
     }
     return true
   }
 
   /** Replaces unfinished offsets, or the first new ones, by the range. null finishes them. */
-  #takeOffsets(firstOffset: Offset, lastOffset: Offset, next: RecordRange | null): void {
+  #setRange(firstOffset: Offset, lastOffset: Offset, next: RecordRange | null): void {
     if (firstOffset < this.#endOffset) this.#ranges.update(firstOffset, lastOffset, () => next)
     else {
       this.#endOffset = lastOffset + 1
@@ -717,7 +724,7 @@ export class SharePartition {
     return this.#countFailure('locksLost', range, abandoned(range, reason, this.policy), reason.error)
   }
 
-  /** @param error null if the attempt does not count */
+  /** Counts a delivery that has ended without success, and returns `next`. `error` is null if the attempt does not count. */
   #countFailure(
     count: keyof RecordCounts,
     range: RecordRange,

@@ -1,9 +1,9 @@
 // Encodes and decodes a snapshot, the state of a share partition as its coordinator stores it. docs/reference/storage-format.md describes
 // the bytes. A snapshot lists the unfinished records as ranges of offsets. Each range is available for delivery, in backoff before a retry,
 // or archiving: it has failed for good, and waits for its dead letter. The job history follows, which has the outcomes and attempts of past
-// jobs.
+// jobs. `SnapshotPatcher` may send only the difference from the last snapshot, and `withinLog` fits a loaded one to a new leader's log.
 //
-// Locks are not stored: a record that a member has acquired is written as it was before its delivery.
+// Locks are not stored: a record that a member has acquired is written as it was before its delivery, or as finished if it was cancelled.
 import { assert } from '../../base/assert.ts'
 import { createPatch } from '../../base/byte-patch.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
@@ -165,8 +165,9 @@ export function decodeShareState(
 }
 
 /**
- * The history has two lists: how jobs ended, and their attempts. In each, no entry is missing from the offset `completeFrom` on. Each error
- * text of a list is written once, at its first use. Later entries refer to it by its index. `encoded` caches the result.
+ * The history has two lists: how jobs ended, and their attempts. In each, no entry is missing from the offset `completeFrom` on. Entries
+ * are written newest first. Each has an index into the error texts of its list, and the next unused index is followed by a new text.
+ * `encoded` caches the result.
  */
 function encodeHistory(history: JobHistoryState, cpu: SnapshotContext['cpu']): Uint8Array {
   if (history.encoded !== undefined) return history.encoded

@@ -236,7 +236,7 @@ export class RaftNode {
     return { kind: 'accepted', read: this.#lastReadId }
   }
 
-  /** A follower that lost its leader campaigns immediately; a leader probes the disconnected follower again. */
+  /** A follower that lost its leader campaigns immediately, if it may; a leader probes the disconnected follower again. */
   onPeerDisconnected(peer: number, nowMs: number): void {
     const raft = this.#advanceTimeTo(nowMs)
     if (raft.roleState.role === 'leader') {

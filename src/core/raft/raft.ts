@@ -349,7 +349,8 @@ export function isLeaderMessage({ type }: Message): boolean {
 // --- Elections ---
 // The roles change from follower to pre-candidate, candidate and leader, and from each back to follower. A pre-candidate asks whether the
 // voters would elect it, and starts a real election only if a majority says so. Learners answer such requests too, since a voter change
-// that they have not yet seen may have promoted them.
+// that they have not yet seen may have promoted them. A candidate that times out is a pre-candidate again, and a late vote can still make
+// it the leader. The target of a leadership transfer skips the pre-vote.
 //
 // The *leader lease* lasts for one election timeout after a node last heard from its leader. It ends earlier if the connection to that
 // leader closes, or if the leader itself campaigns again. During the lease, the node supports no other candidate, except in a leadership
@@ -1038,7 +1039,7 @@ function senderProgress(raft: RaftState, { from, directoryId }: ReceivedMessage)
   return other
 }
 
-/** Probes the follower from the start, as if it had never acknowledged an entry. */
+/** Forgets what the follower has acknowledged, and probes it again from the leader's log end. */
 export function resetProgress(raft: RaftState, id: number): void {
   const { followers } = raft.leadership
   const directoryId = followers.get(id)?.directoryId

@@ -3,7 +3,9 @@
 // of the peers, the *witnesses*.
 //
 // A time alone proves nothing, because shared storage or a heavy load slows every disk. So a verdict also needs most witnesses to be much
-// quicker at the same moment.
+// quicker at the same moment. A disk is `stalled` if one call does not return, which sidelines its node at once. It is `slow` if its usual
+// fsync takes long, which does so after SIDELINED_AFTER_MS. A sidelined disk that is well again becomes `recovering`, and its node returns
+// after a probation. `LoopDelays` tells whether the process, rather than the disk, was held up.
 import { duration } from '../../base/display.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { DiskTimes, Vitals } from '../../model/vitals.ts'
@@ -94,6 +96,7 @@ export class DiskJudge {
     )
   }
 
+  /** For health reports, and needs no witnesses. Until `patienceMs` has passed, a late call makes a disk only `slow`, and not `stalled`. */
   get condition(): DiskCondition | null {
     const sidelined = this.#sidelined
     const patienceMs =
@@ -142,7 +145,10 @@ export class DiskJudge {
     this.#sidelined = sidelined
   }
 
-  /** The limits are half of those for a verdict, so that a disk near a limit does not come and go. Without witnesses, its times decide. */
+  /**
+   * Ends the sidelining after the probation, or else updates the fault. The limits are half of those for a verdict, so that a disk near a
+   * limit does not come and go. A comparison with the peers is null without witnesses, and the disk's own times then decide.
+   */
   #judgeRecovery(reading: DiskReading, ranMs: number): void {
     const isUnwell =
       (this.#waitedMs >= this.#stallMs / 2 &&

@@ -42,7 +42,7 @@ class SessionPartitionEntry<S> implements SessionPartition<S> {
   }
 }
 
-/** Methods that take a SessionPartition need one that `upsert` of the same session has returned. */
+/** `S` is the type of a fetch position. Methods that take a SessionPartition need one that `upsert` of the same session has returned. */
 export class FetchSession<S> {
   readonly #partitionsMax: number
   readonly #partitions = new PartitionMap<SessionPartitionEntry<S>>()
@@ -105,7 +105,7 @@ export class FetchSession<S> {
     return entry
   }
 
-  /** Call when a partition's records, offsets, ISR or leader change. `takeChangedPartitions` ignores a new high watermark. */
+  /** Call when a partition's records, offsets, ISR or leader change. With `isHighWatermarkOnly`, `takeChangedPartitions` omits it. */
   markDirty(partition: SessionPartition<S>, isHighWatermarkOnly = false): void {
     const entry = partition as SessionPartitionEntry<S>
     if (!entry.isActive) return

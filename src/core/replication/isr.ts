@@ -1,5 +1,7 @@
 // How a partition's leader manages its in-sync replicas: which followers a commit waits for, and which changes of the ISR to propose to the
 // controller. `IsrManager` decides both from the `IsrState`, and from the `FollowerProgress` of each follower.
+// A `propose…` method returns the request that the caller must send, and makes it the one pending change; null means that none is due. The
+// change ends with the controller's response (`onProposalResponse`), or with newer metadata (`onIsrCommitted`).
 //
 // The *maximal ISR* is the committed ISR plus the replicas that are proposed for it. A follower's *replicated offset* is how far it has
 // fsynced the log, or written it if flush.messages is above 1. `synced` is the metadata's note that every ISR member has fsynced all
@@ -218,7 +220,7 @@ export class IsrManager {
   }
 
   /**
-   * Proposes removing members that have lagged for longer than replica.lag.time.max.ms. A lagging member that is down or has a
+   * Proposes removing members that have lagged for longer than replica.lag.time.max.ms. A member that is behind, and is down or has a
    * full disk is removed immediately if at least `minIsr` members remain. So is a sidelined member, even if it is caught up: the next
    * write would wait for it, and the next election could choose it.
    */
@@ -705,6 +707,10 @@ export class FollowerProgress {
     return this.replicatedOffset >= leader.logEndOffset || leader.nowMs - this.#caughtUpAtMs <= windowMs
   }
 
+  /**
+   * A follower at the log end is caught up now. One that has only reached its target was caught up when that was set, and ends a catch-up
+   * round. In both cases, and if there is no target yet, the current log end becomes the target.
+   */
   #updateCaughtUp(leader: LeaderLogEnd): void {
     const replicatedOffset = this.replicatedOffset
     if (replicatedOffset >= leader.logEndOffset) this.#steadyRounds = 0

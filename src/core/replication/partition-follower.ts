@@ -3,7 +3,7 @@
 //
 // A follower truncates only at the divergence point found through leader epochs, never to its high watermark. The high watermark lags the
 // records, so truncating to it would drop committed ones (REP-01). It discards committed records only if the metadata has a decision to
-// do so (ADR 92): an unclean election, or a forced recovery. Such records are said to be *given up*.
+// do so (ADR 92): an unclean election, or a forced recovery. Such records are said to be *given up*. `#onDiverging` lists the cases.
 //
 // A forced recovery begins a new history, so matching leader epochs do not prove that a log from before it matches the leader's. Such a
 // follower first compares its last batch with the leader's batch at that offset. If they differ, it copies the whole log again.
@@ -92,7 +92,7 @@ export type FollowerAction<B> =
   | { readonly kind: 'compare' }
   /** The leader lacks the committed records from the offset on. Keep the log, report the conflict, and back off. */
   | { readonly kind: 'conflict'; readonly offset: Offset }
-  /** The response is stale: the log changed after the fetch was sent. */
+  /** Just fetch again. Either the log changed after the fetch was sent, or a comparison has found the same batch. */
   | { readonly kind: 'ignore' }
   /** Fetch again after a backoff. Usually this broker or the leader has stale metadata. */
   | { readonly kind: 'retry-later'; readonly code: ErrorName; readonly reason: string }
@@ -122,6 +122,7 @@ export class PartitionFollower {
   readonly #savesCommittedFromEpoch: LeaderEpoch | null
   readonly #recoveryEpoch: LeaderEpoch
   #givenUpFrom: Offset | null = null
+  /** Whether a comparison has found that this log's last batch is the same as the leader's at that offset. */
   #hasLeadersLastBatch = false
   /**
    * Whether the records that this log has deleted from its start may have been given up. Its producer state would then be *foreign*:
@@ -199,7 +200,7 @@ export class PartitionFollower {
     return this.#epochs.epochAt(this.#logEndOffset - 1) < this.#recoveryEpoch
   }
 
-  /** Null while an append, truncation or log reset is in progress. */
+  /** Null while an append, a truncation, a restart or a comparison is in progress. */
   nextFetch(): FetchRequest | null {
     if (this.#logOperationState !== 'ready') return null
     return {
@@ -330,7 +331,7 @@ export class PartitionFollower {
 
   #onRecords<B>(response: Extract<FetchResponse<B>, { kind: 'records' }>): FollowerAction<B> {
     // If this log ends where the leader's starts, the leader has accepted the fetch without checking any record. After a forced recovery,
-    // those records then count as given up.
+    // those records then count as given up: `#noteGivenUp` sets `#givenUpFrom`, and the log restarts.
     if (!this.#matchesLeader) this.#noteGivenUp(this.#logEndOffset, response.logStartOffset)
     if (this.#givenUpFrom !== null) return this.#restartAt(response.logStartOffset)
     if (this.awaitsComparison) {
@@ -360,7 +361,16 @@ export class PartitionFollower {
     return this.#logStartOffset === leaderLogStartOffset && this.#logEndOffset === leaderLogStartOffset
   }
 
-  /** Truncates to the lower of the leader's and the local end offset of the diverging epoch (REP-05). */
+  /**
+   * Truncates to the lower of the leader's and the local end offset of the diverging epoch (REP-05). What becomes of the records from there
+   * on depends on their leader epochs. Those below the high watermark are known to be committed:
+   * - If the last of them is of `discardableBelowEpoch` or later, no decision covers it. The log stays, as a `conflict` (`#isProtected`).
+   * - Otherwise they go. A standby first saves them if the last is of `savesCommittedFromEpoch` or later (`#savesCommittedFrom`).
+   *
+   * Two further rules cover records above the high watermark too:
+   * - A tail that begins before `suspectElectionEpoch` is saved, unless all of it is from before `discardableBelowEpoch` (`mustSaveTail`).
+   * - If the log ends before `recoveryEpoch`, `givenUpFrom` tells the caller which records that recovery has given up (`#noteGivenUp`).
+   */
   #onDiverging<B>(response: Extract<FetchResponse<B>, { kind: 'diverging' }>): FollowerAction<B> {
     const ownEnd = this.#epochs.endOffsetFor(response.epoch, this.#logEndOffset)
     const offset = Math.min(response.endOffset, ownEnd?.endOffset ?? this.#logEndOffset)

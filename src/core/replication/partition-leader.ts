@@ -9,8 +9,9 @@
 //
 // The rules are those of Kafka's Partition with KIP-841, 903 and 966, except that with flush.messages=1 only fsynced records count.
 //
-// After `PartitionLeader` come the progress of standbys, two checks for reads that must see every committed record, and `UnconfirmedLog`,
-// which protects the followers of a leader whose disk may be an old copy.
+// Start at `followerFetched`. Nearly every event ends in `#advanceHighWatermark`, whose argument is the ISR change to propose, or null.
+// After `PartitionLeader` come the progress of standbys, two checks for reads that must see every committed record, and
+// `UnconfirmedLog`, which protects the followers of a leader whose disk may be an old copy.
 import { assert, unreachable } from '../../base/assert.ts'
 import type { ErrorName } from '../../model/errors.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
@@ -282,7 +283,7 @@ export class PartitionLeader {
         kind: 'error',
         code: fetch.lastFetchedEpoch < 0 ? 'OFFSET_OUT_OF_RANGE' : 'REPLICA_INCOMPLETE',
       }
-    // A follower that emptied its damaged log must not join the ISR with the progress from before.
+    // Only an accepted fetch clears `isDamaged`: a follower that emptied its damaged log must not join the ISR with its earlier progress.
     follower.isDamaged = fetch.isDamaged ?? false
     this.#advanceTime(fetch.nowMs)
     follower.recordFetch(fetch, this)
@@ -457,8 +458,10 @@ export class PartitionLeader {
   /**
    * Whether a follower with an empty log asks to start at an offset that would make it skip records. It must then start again at the
    * leader's start. An empty log has no leader epoch (`lastFetchedEpoch` is -1), so the usual check for divergence lets it pass.
+   *
    * For example, a follower's log is empty and ends at offset 100. An unclean election chooses a leader whose log ends at 60, and that
    * leader writes new records from 60 to 120. A fetch at 100 looks valid, but the follower would never get the new records 60 to 99.
+   *
    * So the fetch is refused if the leader's record before `fetchOffset` was written after such an election or a forced recovery, whose
    * epoch is `lossEpoch`. A follower that has been in the ISR since then is exempt, because its log has matched the new history. A standby
    * never joins the ISR, so it is refused whether or not records were lost. A fetch that skips only records which are deleted, or are in

@@ -90,7 +90,7 @@ export class AclIndex {
     return (masks.allowed & ~masks.denied & OPERATION_BITS[operation]) !== 0
   }
 
-  /** Whether the ACLs allow the operation on some resource name, even one that does not exist. */
+  /** Whether the ACLs allow the operation on some resource name, even one that does not exist. It tries one name for each allow ACL. */
   allowsAnyResource(requester: Requester, operation: Operation, resource: AclResource): boolean {
     if (this.#isOpenToEveryone(resource, UNMATCHED_SUFFIX)) return true
     const grants = (acl: Acl): boolean =>
@@ -107,7 +107,7 @@ export class AclIndex {
     return principals.some((principal) => this.#aclsByPrincipal.get(principal)?.some(grants))
   }
 
-  /** Whether the ACLs allow the operation on every resource name. It does not depend on which resources exist. */
+  /** Whether the ACLs allow the operation on every name, existing or not. It tries one name for each ACL, and one that no ACL names. */
   allowsEveryResource(requester: Requester, operation: Operation, resource: AclResource): boolean {
     const allows = (name: string): boolean => this.allows(requester, operation, resource, name)
     const isAllowedAt = (acl: Acl): boolean =>

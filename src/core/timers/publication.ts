@@ -257,6 +257,7 @@ const WRITE_TIMEOUT_MAX_MS = 16_000
 
 /**
  * Decides when the blocked timers of one target topic get another try. A timer is blocked if it is due, but its target did not take it.
+ * The first `onBlocked` starts a wait until `retryAtMs`, and `onRetry` ends it. The next retry needs a round that has caught up.
  *
  * Ordinary timers are published in transactions, which healthy targets share. A failed write aborts the whole transaction, so this class
  * also decides whether the target must get transactions of its own.

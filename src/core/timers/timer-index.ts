@@ -83,6 +83,7 @@ export class TimerIndex {
   uncommittedCount = 0
   readonly #cpu: ChecksumsAndCodecs
   readonly #seeds: readonly [Seed, Seed, Seed]
+  /** By producer id. */
   readonly #transactions = new Map<number, OpenTransaction>()
   /** The records of open transactions that no committed record has superseded, by the first word (`high`) of the id's hash. */
   readonly #uncommitted = new Map<number, Change[]>()
@@ -121,6 +122,7 @@ export class TimerIndex {
     if (!this.tables.has(topicId) && this.#uncommitted.size === 0) return []
     const hash = { ...this.#hash({ bytes: id, position: 0, length: id.length }), topicId }
     const open = (this.#uncommitted.get(hash.high) ?? []).filter((change) => isSameTimer(change, hash))
+    // Without a record of the asking transaction (-1), every open record and the committed timer count.
     const own = open.findIndex((change) => change.producerId === producerId)
     const kinds = open
       .slice(Math.max(0, own))
@@ -203,10 +205,11 @@ export class TimerIndex {
     this.#transactions.delete(producerId)
     if (transaction.publisher === null) this.uncommittedCount -= transaction.changes.length
     for (const change of transaction.changes) {
+      // Skip a record that a later one has superseded, either in this transaction or by a commit.
       if (!this.#uncommitted.get(change.high)?.includes(change)) continue
       if (commit) this.#commit(change)
       else {
-        const isHeld = this.#release(change, (other) => other === change)
+        const isHeld = this.#forgetOpen(change, (other) => other === change)
         this.tables.get(change.topicId)?.flag(change, HELD, isHeld)
       }
     }
@@ -229,16 +232,17 @@ export class TimerIndex {
     const published = isPublishing && this.tables.get(record.topicId)?.get(record)
     const change = published ? { ...record, keyHash: published.keyHash } : record
     // Only the last record of an id in a transaction can count. Dropping the others keeps the lists short.
-    this.#release(change, (other) => other.producerId === change.producerId)
+    this.#forgetOpen(change, (other) => other.producerId === change.producerId)
     this.#uncommitted.set(change.high, [...(this.#uncommitted.get(change.high) ?? []), change])
     transaction.changes.push(change)
     if (transaction.publisher === null) this.uncommittedCount++
     this.tables.get(change.topicId)?.flag(change, HELD, true)
   }
 
+  /** Sets or ends the timer. It stays held if an open transaction has a later record for it. */
   #commit(change: Change): void {
     const { topicId, offset, dueMs } = change
-    const isHeld = this.#uncommitted.size > 0 && this.#release(change, (other) => other.offset <= offset)
+    const isHeld = this.#uncommitted.size > 0 && this.#forgetOpen(change, (other) => other.offset <= offset)
     if (change.doneUntilMs !== null || this.schedules.has(topicId)) this.#commitSchedule(change)
     let table = this.tables.get(topicId)
     if (table === undefined) {
@@ -265,7 +269,7 @@ export class TimerIndex {
   }
 
   /** Forgets the matching uncommitted records of the timer, and returns whether it has others. */
-  #release(timer: Change, matches: (other: Change) => boolean): boolean {
+  #forgetOpen(timer: Change, matches: (other: Change) => boolean): boolean {
     const kept = this.#uncommitted
       .get(timer.high)
       ?.filter((other) => !(isSameTimer(other, timer) && matches(other)))
@@ -321,6 +325,7 @@ export class TimerIndex {
   }
 }
 
+/** It leaves out `high`, because callers take `a` from the list that `#uncommitted` has for it. */
 function isSameTimer(a: Change, b: IdHash & { readonly topicId: TopicId }): boolean {
   return a.middle === b.middle && a.low === b.low && a.topicId === b.topicId
 }

@@ -2,7 +2,7 @@
 // the offset of its record in the timer topic, but not the record itself.
 //
 // Entries are sorted by the hash of their id, and kept in leaves: typed arrays that each cover one range of hashes. Each leaf knows its
-// earliest due time, so finding the due timers reads only the leaves that have one.
+// earliest due time, so finding the due timers reads only the leaves that have one. `at` is always the index of an entry's first word.
 import type { Offset, TopicId } from '../../model/ids.ts'
 
 /** 72 bits of a keyed hash of a timer id: two int32 values and a byte. */

@@ -63,7 +63,7 @@ interface PartitionsOfTopic {
   readonly partitions: PartitionIndex[]
 }
 
-// The codec takes a version, and whether that version is flexible (KIP-482). Only the struct of the value is flexible.
+// `write` and `Decoder` take a version, and whether that version is flexible (KIP-482). Only the struct of the value is flexible.
 export function encodeTransactionRecord({ transactionalId, value }: TransactionRecord): RecordBytes {
   const key = new Encoder(ON_HEAP_BUFFER_MAX_BYTES)
     .write(INT16, KEY_TYPE, 0, false)

@@ -6,7 +6,7 @@
 // From the stored state and a request, a transition computes what the coordinator must store and do next, or refuses the request with a
 // VltavaError. The stored prepare state is the decision; the markers in the partitions follow it. In transaction version 2 (KIP-890), each
 // commit or abort raises the producer epoch. In version 1, only the coordinator's own abort does, and the client adds each partition
-// itself.
+// itself. Version 2 can also abort while no transaction is ongoing, which leads straight to complete-abort.
 import { VltavaError } from '../../model/errors.ts'
 import { PartitionMap, type TopicName, type TopicPartition } from '../../model/ids.ts'
 import {
@@ -47,7 +47,7 @@ export interface TransactionView extends ProducerIdAndEpoch {
 
 /** The whole state of a transactional id, as each record stores it. In a prepare state, id and epoch are those of the markers. */
 export interface TransactionMetadata extends TransactionView {
-  /** The owner's id and epoch before the last bump, which it may not know of yet. null if another producer took the id. */
+  /** The owner's id and epoch before the last bump, which it may not know of. null once a transaction begins or a producer takes over. */
   readonly previous: PreviousProducer | null
   /**
    * Set in a prepare state if the producer id has used up its epochs, or is from before a forced recovery. The markers still carry the old
@@ -135,7 +135,10 @@ const ALLOCATE_PRODUCER_ID: Transition = { kind: 'allocate-producer-id' }
 
 /**
  * Kafka's InitProducerId: aborts any ongoing transaction, and then raises the producer epoch. `stored.previous` is the producer's earlier
- * id and epoch, with the cause of the change (`init`, `end` or `abort`), by which a retry is told from a fenced producer.
+ * id and epoch, with the cause of the change. The caller's id and epoch decide:
+ * - If they are null or the current ones, the call goes ahead. An open transaction ends first, and the request is then repeated.
+ * - If they are the previous ones, the call is a retry and gets the current epoch. After the coordinator's `abort` it goes ahead instead.
+ * - Any others are fenced.
  */
 export function initProducer(stored: Stored, request: InitRequest, ctx: TransitionContext): Transition {
   const { transactionalId, transactionTimeoutMs: timeoutMs, current, automatic } = request

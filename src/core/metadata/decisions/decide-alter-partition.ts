@@ -146,7 +146,7 @@ function validateProposal(proposed: IsrProposalContext): PartitionError | null {
   return (
     validateProposedIsr(label, partition, isr) ??
     validateIsrMemberEligibility(label, proposed) ??
-    validateFsyncedFlag(label, proposed)
+    validateSyncedFlag(label, proposed)
   )
 }
 
@@ -186,7 +186,7 @@ function validateIsrMemberEligibility(
 }
 
 /** A correct leader never fails this check of `synced`, since it has applied the configs of this partition epoch. */
-function validateFsyncedFlag(
+function validateSyncedFlag(
   label: string,
   { topic, partition, proposal }: IsrProposalContext,
 ): PartitionError | null {

@@ -113,6 +113,7 @@ export function decideAlterTopicConfigs(
   })
   if (request.validateOnly) return decisionOf(context, [])
   if (isSameConfigs(topic.overrides, overrides)) return decisionOf(context, deferred.records)
+  // `ownConfigs` hides the placeholder, so the description is empty if only that has changed.
   const detail =
     describeChanges(ownConfigs(topic.overrides, defaults), ownConfigs(overrides, defaults), 'the default') ||
     'retention.ms to no limit'

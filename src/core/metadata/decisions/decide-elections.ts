@@ -4,6 +4,10 @@
 // begins with a *survey*, in which the replicas describe their logs. The first request returns a plan: the replica to elect, and what each
 // other replica would lose. The second carries out the plan that the operator has accepted, unless the loss has grown meanwhile.
 //
+// Those two are `planUncleanElection` and `decidePlannedElections`. `decideElectLeaders` takes a single request, for a clean election or
+// for an unclean one without a plan. Every unclean election picks its leader through `planUncleanElection` and `chooseLeader`, which
+// returns either a replica or an error (the one with a `code`).
+//
 // An *observer* is a replica that never joins the ISR, and the other replicas are *synchronous*. A *standby* is a node that copies every
 // partition, but is no replica and has no vote.
 
@@ -433,7 +437,13 @@ function onlyObserversProblem(logs: readonly ReplicaLog[]): string {
     : 'none of its replicas is alive; start one first.'
 }
 
-/** Describes how the election has become worse than the plan that the operator accepted; null if it has not. */
+/**
+ * Describes how the election has become worse than the plan that the operator accepted (`shown`); null if it has not. Besides a change of
+ * the leader epoch or of the replicas, that is so if:
+ * - the log of the chosen leader was known, and has changed or become unknown;
+ * - another replica or a standby would lose more records than was shown, or a newly reported replica would lose some at its start;
+ * - a replica that was down has returned, and has not reported its log yet.
+ */
 function changeForTheWorse(shown: ElectionPlan, now: ElectionPlan): string | null {
   if (now.leaderEpoch !== shown.leaderEpoch) return 'its leader or its replicas have changed'
   for (const replica of now.replicas) {

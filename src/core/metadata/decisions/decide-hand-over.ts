@@ -84,7 +84,10 @@ interface SuccessorCandidate {
   readonly reachable: readonly NodeId[]
 }
 
-/** The record that moves the leadership; null if the leader is well, or no successor can reach enough replicas to commit. */
+/**
+ * The record that moves the leadership; null if the leader is well, or no successor can reach enough replicas to commit. It first looks for
+ * a successor that solves a trouble with the leader's disk, and then for one that solves a trouble with its links.
+ */
 function leaderHandoverRecord(context: DecisionContext, handover: HandoverContext): MetadataRecord | null {
   const { partition } = handover.target
   if (partition.leader === null) return null

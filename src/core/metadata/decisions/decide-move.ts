@@ -112,6 +112,7 @@ export function decideMoveStep(
   const plan = placeOnTargets({ ...context, targets, internalFactors: facts.internalFactors })
   checkRoom(context, plan)
   const left = plan.filter((moved) => !isMoved(moved))
+  // Each of the first three returns null once it has nothing left to do. Otherwise it returns records, or what the move waits for.
   const step =
     addTargets(context, move, plan) ??
     switchPartitions(context, move, left) ??

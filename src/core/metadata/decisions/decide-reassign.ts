@@ -1,6 +1,11 @@
 // Starts, replaces, cancels and completes partition reassignments, and rejects any that could lose records or leave too few replicas. A
 // cordoned broker takes no new replicas, and a drain is the set of reassignments that moves its replicas away. An *observer* is a replica
 // that never joins the ISR, and the other replicas are *synchronous*.
+//
+// While a reassignment is in progress, the partition has both its `original` and its `target` replicas. It ends in one of three ways:
+// - The change of the partition that has all synchronous targets in the ISR completes it (`maybeCompleteReassignment`).
+// - If it could delete the last intact copy of a record, it waits for a check beyond that, and `decideReplicaRemoval` completes it.
+// - An operator cancels it, which restores the original replicas.
 import type { DiskRoom } from '../../../model/disk-space.ts'
 import type { Tally } from '../../../model/even-shares.ts'
 import type { MetadataOffset, NodeId, PartitionIndex, TopicId, TopicPartition } from '../../../model/ids.ts'

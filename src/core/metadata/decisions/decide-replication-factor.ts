@@ -263,9 +263,9 @@ export function obstacleTo(
 ): string | null {
   const step = new Step(context, facts)
   for (const partition of topic.partitions) {
-    const isSettled = partition.reassignment === null
-    if (isSettled && settledReplicationFactor(partition) === replicationFactor) continue
-    const outcome = isSettled
+    const hasNoMove = partition.reassignment === null
+    if (hasNoMove && settledReplicationFactor(partition) === replicationFactor) continue
+    const outcome = hasNoMove
       ? step.candidates({ topic, partition }, replicationFactor)
       : whyMoveWaits(context.image, partition, facts)
     if (typeof outcome === 'string') return `${topic.name}/${partition.partition} ${outcome}`
@@ -346,6 +346,7 @@ class Step {
           continue
         }
         const goal = goalOf(image, { topic, partition }, this.#facts)
+        // Negative if the partition must lose replicas, which copies nothing and so needs no budget.
         const missing = goal - settledReplicationFactor(partition)
         if (missing === 0 || (missing > 0 && copies >= CONCURRENT_COPIES_MAX)) continue
         const candidates = this.candidates({ topic, partition }, goal)

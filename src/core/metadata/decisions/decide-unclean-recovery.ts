@@ -260,6 +260,8 @@ function electByComparison(
   const { partition } = target
   const isEligible = ({ brokerId }: ReplicaLog): boolean => partition.elr.includes(brokerId)
   const reported = logs.filter(isReported).sort((a, b) => Number(isEligible(b)) - Number(isEligible(a)))
+  // The `witnesses` are the replicas whose logs count, and `evidence` adds those of the standbys. `complete` are the witnesses against
+  // which there is no proof, and only they can displace an ELR member.
   const witnesses = reported.filter((replica) => !isOverruled(partition, replica))
   const evidence = [
     ...witnesses,
@@ -278,6 +280,7 @@ function electByComparison(
   const cause = causeOf(context, 'unclean-restart', `the logs were compared${finding}; ${ends}`)
   const change = { ...target, brokers: brokerEligibility(image), distrusted, cause }
 
+  // Case 1.
   const inElr = intactElrLeader(image, partition, distrusted)
   if (inElr !== null) {
     const base = reported.find(({ brokerId }) => brokerId === inElr)
@@ -296,11 +299,11 @@ function electByComparison(
     const best = longer ?? (base && withValidStart(partition, base, intact))
     return electAsOnlyIsrMember(change, best?.brokerId ?? inElr)
   }
-  // No intact ELR member can lead now, but some members are not exposed. Remove the exposed ones, and apply the ordinary rules to the rest.
+  // Case 2. Remove the exposed members, and apply the ordinary rules to the rest.
   if (exposed.length < partition.elr.length) return changePartition(change)
   if (mayGrow) return null
-  // Every ELR member lacks committed records. But they may have committed others on their own, beyond the high watermarks that they have
-  // checkpointed. So the winner must also contain each of their logs.
+  // Case 3. Every ELR member lacks committed records. But they may have committed others on their own, beyond the high watermarks that they
+  // have checkpointed. So the winner must also contain each of their logs.
   const containsElr = (candidate: ReportedLog): boolean =>
     logs
       .filter(isEligible)

@@ -99,8 +99,12 @@ function isFromBeforeRecovery(image: ClusterImage, nodeId: NodeId): boolean {
 }
 
 /**
- * Takes the next step, if one is due and safe. The response is the change that it made. `spareVoters` is how many of the responding voters
- * could fail without a loss of the majority.
+ * Takes the next step, if one is due and safe, and responds with the change that it made. That is the first of these:
+ * 1. A learner that has caught up gets a vote, if its node id has none.
+ * 2. If its id votes with another directory that has gone silent, that directory loses its vote, so that 1 can follow.
+ * 3. A removal that the metadata does not show is recorded.
+ *
+ * `spareVoters` is how many of the responding voters could fail without a loss of the majority.
  */
 export function decideAutoJoin(
   context: DecisionContext,

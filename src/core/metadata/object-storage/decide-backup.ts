@@ -1,5 +1,8 @@
-// Records the progress of a backup in the metadata. A broker begins the backup, reports its uploads, seals it by committing its manifest
-// (the summary of its contents), and then completes it. A deleted backup is first marked, and later removed.
+// Records the progress of a backup in the metadata. The changes that a broker requests lead through these states:
+// - `begin` creates a `running` backup. It is *uploading* until it has a manifest (the summary of its contents), and reports `progress`.
+// - An uploading backup either gets its manifest with `seal`, or becomes `failed` with `fail`.
+// - A sealed backup is still `running`, until `complete` makes it `complete`.
+// - `delete` makes any backup `deleting`, and `remove` then takes it out of the metadata.
 //
 // Two brokers may run the same backup, and either may repeat a request. So a change that does not apply does nothing, and the first
 // manifest wins.

@@ -63,8 +63,8 @@ function logRecords(context: DecisionContext, report: LogReport): MetadataRecord
   const damage = damageWithin(changedDamage(remoteLog.damage ?? NO_DAMAGE, report), remoteLog.range)
   if (JSON.stringify(damage) === JSON.stringify(remoteLog.damage)) return []
   const record: MetadataRecord = { type: 'remote-damage-changed', topicId, partition, damage: damage ?? null }
-  // Request a check of the whole store after new damage, and after a repair while a backup is damaged. Backups share these objects, and
-  // what has damaged one object has usually damaged more.
+  // New damage requests a check of the whole store, because what has damaged one object has usually damaged more. So does the end of this
+  // partition's damage (undefined) while a backup is damaged, because backups share these objects.
   const mayHealBackups =
     damage === undefined && [...context.image.backups.values()].some((each) => each.damage)
   return report.type === 'log-damaged' || mayHealBackups ? [record, checkRequest(context)] : [record]
@@ -100,7 +100,7 @@ function resumeOffsetOf(lostEnd: Offset, before: LogDamage, report: Report<'log-
 
 /**
  * Merges a report into the backup's known damage. For a check of the whole backup, `wholeSince` is the metadata offset at which it began.
- * Its findings then replace the known damage, unless that was reported after this offset.
+ * Its findings then replace the known damage, unless that was reported after this offset. `findings` is null if the check found nothing.
  */
 function backupRecords(context: DecisionContext, report: Report<'backup-checked'>): MetadataRecord[] {
   const backup = context.image.backups.get(report.backupId)

@@ -6,7 +6,7 @@
 // Two brokers may run the same restore, and either may repeat a request. So a change that does not apply does nothing.
 //
 // A partition's remote log has a `range`, the offsets that are in objects, whose `manifest` is null if there are no objects. A restore's
-// `topic` is null if it restores the whole cluster. A restore ends as `complete` or `incomplete`.
+// `topic` is null if it restores the whole cluster. `end` or `cancel` makes it `complete` or `incomplete`.
 import { unreachable } from '../../../base/assert.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { type NodeId, partitionKey } from '../../../model/ids.ts'
@@ -149,7 +149,7 @@ export function nameList(names: readonly string[]): string {
   return names.length > 3 ? `${shown} and ${names.length - 3} more` : shown
 }
 
-/** Records a new restore, with warnings about what this cluster cannot restore in full. */
+/** Records a new restore, with warnings about what cannot be restored in full. Throws while brokers that it needs may be starting. */
 function begin(
   { image, nextOffset, expectedBrokers, authorizer }: PlacementContext & AccessContext,
   { restore, replicaCount, lastProducerIdBlock, hasAcls }: ChangeOf<'begin'>,
@@ -218,6 +218,7 @@ function applyStep(
         'Add disk space, and then run `vltava topic download` for each.',
     )
   }
+  // A partition without objects in the backup has no source, and is finished at once.
   const empty = records.filter(
     (record) => record.type === 'partition-restored' && record.remoteLog.source === null,
   )

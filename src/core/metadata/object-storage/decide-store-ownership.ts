@@ -72,6 +72,10 @@ function withProposal(before: StoreOwnership, proposal: ClaimProposal): StoreOwn
   return { ...before, pending: [...before.pending, { generation, token, kind }].slice(-PENDING_CLAIMS_MAX) }
 }
 
+/**
+ * Makes a pending claim the current one, and drops the older pending ones. `sites` has the last site of each registered broker. `keepId`
+ * becomes the token of the claim that asks to keep unknown objects, and only a claim that is still pending can clear it.
+ */
 function withConfirmation(image: ClusterImage, confirmation: ClaimConfirmation): StoreOwnership | null {
   const { token, generation, brokerId, site, unknownObjects } = confirmation
   const before = ownershipOf(image)

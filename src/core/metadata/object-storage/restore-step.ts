@@ -213,6 +213,7 @@ function restoredOverrides(
   image: ClusterImage,
   { name, overrides, inherited }: RestoredTopicPart,
 ): ConfigMap {
+  // `before` has the values that the topic inherited in the original cluster, and `now` those that it would have here.
   const builtIn = RETENTION_CONFIGS.map((config) => [config, valueIfMissing(config)] as const)
   const before = new Map([...builtIn, ...inheritedConfigs(toConfigMap(inherited), toConfigMap(overrides))])
   const now = new Map([
@@ -276,6 +277,7 @@ export function downloadableBytes(spareBytes: number): number {
  * Turns on the download of the candidates that fit, smallest first. A topic fits with all partitions of the step, or not at all. Unfinished
  * downloads count in full, since the metadata does not have their progress. Unknown free space is no limit.
  * @param records the records of one step. So far only the topics that must be downloaded are *marked*, with `source.download`.
+ * @returns the records with the chosen topics marked too, and the candidates that did not fit
  */
 export function downloadWhatFits(
   image: ClusterImage,

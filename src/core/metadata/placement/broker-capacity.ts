@@ -54,7 +54,7 @@ const NEW_PARTITIONS_REFUSAL: LimitRefusal = {
 
 /**
  * Counts the replicas and the preferred leaders of each broker. A partition that is being reassigned counts on its old and its new brokers.
- * @param topicNames the topics that need counts of their own
+ * @param topicNames the topics that need counts of their own. `Tally.add` with the topic null changes only the total.
  */
 export function sharesOf(image: ClusterImage, topicNames: Iterable<string> = []): Shares {
   const topics = [...new Set(topicNames)].flatMap((name) => findTopic(image, name) ?? [])

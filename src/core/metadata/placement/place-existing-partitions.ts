@@ -54,7 +54,7 @@ export function withFewerReplicas(resize: Resize): readonly NodeId[] {
   return partition.replicas.filter((id) => kept.includes(id) || partition.observers.includes(id))
 }
 
-/** Prefers brokers that are not cordoned, then the best spread, then goes by `compare`. */
+/** Adds candidates to `first`, up to the replication factor. Prefers uncordoned brokers, then the best spread, then goes by `compare`. */
 function extend(
   first: readonly NodeId[],
   { image, topology, replicationFactor, candidates, compare }: Resize,
@@ -120,7 +120,8 @@ export function placeOnTargets(input: MoveInput): readonly MovedPartition[] {
 
 /**
  * The partition's replication factor on the targets. During a move, a partition has a full set of replicas on the former nodes and another
- * on the targets, so the larger set counts, and not their sum.
+ * on the targets, so the larger set counts, and not their sum. The result is raised to the factor that the topic should have, and capped at
+ * the number of targets.
  */
 function factorAfterMove(
   { image, targets, internalFactors, isFirstStep }: Placement,
@@ -155,6 +156,7 @@ function place(
   const observing = partition.observers.filter((id) => targets.includes(id))
   const others = targets.filter((id) => !partition.replicas.includes(id))
   const free = others.filter((id) => loads.total(id) < replicaLimit(limits, id))
+  // Adds brokers from `pool` to `replicas`, until there are `count` or the pool is used up.
   const grow = (replicas: readonly NodeId[], pool: readonly NodeId[], count: number): readonly NodeId[] => {
     const candidates = pool.filter((id) => !replicas.includes(id))
     const replicationFactor = Math.min(count, replicas.length + candidates.length)
@@ -176,6 +178,7 @@ function place(
         `of ${replicaLimit(limits, full)} replicas. Delete topics, move to more nodes, or give the node more memory.`,
     )
   }
+  // The observers on the targets stay. The first step also adds observers, up to the number that the partition has now.
   const existing = [...synchronous, ...observing.filter((id) => !synchronous.includes(id))]
   const all = isFirstStep ? grow(existing, free, factor + partition.observers.length) : existing
   for (const id of all) if (free.includes(id)) loads.add(topic.name, id)

@@ -60,7 +60,7 @@ interface Placement extends NewPartitions {
   /** The brokers that may take replicas, in round-robin order. */
   readonly ring: readonly NodeId[]
   readonly lanes: readonly (readonly NodeId[])[]
-  /** 0 for a broker that is active and has disk space. */
+  /** Ranks a broker by rule 3: 0 if nothing speaks against it, and at most INACTIVE. */
   readonly drawback: (brokerId: NodeId) => number
   /** How many more replicas the broker may host. */
   readonly free: (brokerId: NodeId) => number
@@ -98,7 +98,8 @@ export function placeNewPartitions(context: Context, wanted: NewPartitions, shar
   const { topic, ring, replicas, free } = placement
   let placed = placeAll(placement, evenCost(placement))
   if (placed.flat().some((id) => free(id) < 0)) {
-    // Equal shares can fill the small brokers early, and leave too few brokers for the last partitions.
+    // Equal shares can fill the small brokers early, and leave too few brokers for the last partitions. Undo the counts, and place again
+    // without lanes, on the brokers that are furthest below their limits.
     for (const id of placed.flat()) replicas.add(topic, id, -1)
     placed = placeAll({ ...placement, lanes: [] }, (id) => -free(id))
   }
@@ -135,6 +136,7 @@ function placementOf(context: Context, wanted: NewPartitions, replicas: Tally): 
   const drawback = (id: NodeId): number => drawbacks.get(id)!
   const ring = buildRing(all, topology).brokers
   const sound = all.filter(({ brokerId }) => drawback(brokerId) === 0)
+  // Further partitions continue the round-robin of partition 0. It starts at random for a new topic, or if that leader is not on the ring.
   const [leader = -1, follower = -1] = (wanted.existing?.firstPartitionReplicas ?? []).map((id) =>
     ring.indexOf(id),
   )
@@ -184,10 +186,12 @@ function placeAll(placement: Placement, cost: (brokerId: NodeId) => number): Ass
     partition < placement.totalPartitionsCount;
     partition++
   ) {
+    // The order of rule 7: the broker whose turn it is, and then the others from a point that moves on with each lap.
     const [next, ...rest] = rotated(ring, first + partition)
     const inTurn = [next!, ...rotated(rest, distance + Math.floor(partition / ring.length))]
     // The totals only decide who gets the topic's last replicas. Before that, they would put the same brokers together in every lap.
     const isLastLap = (placement.totalPartitionsCount - partition - 1) * placement.replicasCount < ring.length
+    // Rounding removes the part of `evenCost` that comes from the totals.
     const rules = { cost: isLastLap ? cost : (id: NodeId) => Math.round(cost(id)), pairs }
     const anywhere = pick(placement, inTurn, rules)
     const bestCrowding = lanes.length === 0 ? '' : crowdingOf(anywhere)

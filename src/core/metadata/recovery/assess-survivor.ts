@@ -52,7 +52,7 @@ export interface Survivor {
  * - `in-sync`, `possibly-behind`: the survivor becomes the only replica. It was, or was not, in sync according to its own metadata.
  * - `at-point`: the same for a standby, whose log ends at its consistent point.
  * - `awaits-election`: a kept broker has a replica that may be longer, so the partition is offline until an operator elects.
- * - `no-replica`: the partition is offline, and keeps its replicas.
+ * - `no-replica`: the survivor has no usable log, so the partition is offline, and keeps its replicas.
  */
 export type PartitionOutcome = 'in-sync' | 'possibly-behind' | 'at-point' | 'awaits-election' | 'no-replica'
 
@@ -123,6 +123,7 @@ export function assessSurvivor(survivor: Survivor): Assessment {
   for (const { partitions } of topics)
     for (const { outcome, replicas } of partitions)
       if (outcome === 'no-replica') for (const id of replicas) awaited.add(id)
+  // A log is ahead of the metadata if it has a later leader epoch, or if the metadata does not know its partition at all.
   const isAhead = (log: LocalLog): boolean =>
     !image.deletedTopics.has(log.topicId) &&
     log.lastLeaderEpoch > (partitionOf(image, log)?.leaderEpoch ?? Number.NEGATIVE_INFINITY)

@@ -17,7 +17,7 @@ export interface RunningNode {
   readonly recoveryCount: number | null
   /** Set if the node seems to run, but the handshake with it failed, so that it could not be asked. It may belong to a later recovery. */
   readonly isUnasked?: true
-  /** What a recovery on that node would keep, or the reason why that is unknown. */
+  /** What a recovery on that node would keep. A string is the reason why that is unknown. */
   readonly copy: Copy | string
 }
 
@@ -27,6 +27,7 @@ export interface RunningNode {
  * - `mixed`: each of the two has records that the other lacks.
  * - `no-better`: this node has every record that the other has. Later metadata does not make up for missing records.
  * - `diverged`: one of the two is a standby, and the other has not continued the standby's history.
+ * - `unknown`: the copies cannot be compared.
  */
 export type CopyComparison = { readonly nodeId: NodeId; readonly isStandby: boolean } & (
   | { readonly verdict: 'unknown'; readonly reason: string }
@@ -35,6 +36,7 @@ export type CopyComparison = { readonly nodeId: NodeId; readonly isStandby: bool
       readonly verdict: 'better' | 'mixed' | 'no-better'
       /** False for a node without metadata, whose logs can only join a recovery on another node. */
       readonly isRecoverable: boolean
+      /** The time of the other node's point; null if its copy is no point. */
       readonly pointAtMs: number | null
       readonly offsetsOnlyThere: number
       readonly offsetsOnlyHere: number

@@ -343,7 +343,10 @@ export function withGroupConfigs(
   return overridden
 }
 
-/** @param settings already overridden by the group's configs */
+/**
+ * Parses a queue's configs. Only a pinned queue gets `pinned`, with the configs that are set and override the workers' options.
+ * @param settings already overridden by the group's configs
+ */
 export function queueConfigOf(
   settings: ComponentSettings<'groups'>,
   configs: ConfigMap | undefined,
@@ -390,6 +393,7 @@ function parseRateLimit(value: string): QueueRateLimit | undefined {
   return value === 'none' || value === '-1' ? { max: 0, perMs: 1 } : parseRate(value)
 }
 
+/** A number is the duration of `by_duration:` in milliseconds; null means that the config is unset. */
 function parseOffsetReset(value: string | undefined): QueueConfig['offsetReset'] {
   if (value === undefined) return null
   if (value === 'earliest' || value === 'latest') return value

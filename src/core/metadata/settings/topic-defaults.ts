@@ -3,6 +3,8 @@
 //
 // A topic default is a broker setting such as `log.retention.hours`. Its *target* is the topic config that it stands in for, here
 // `retention.ms`. A topic's *overrides* are the configs that are set on the topic itself.
+//
+// Start at `configResolver`. The file's last part, from PLACEHOLDER on, handles the special default of retention.ms.
 import { VltavaError } from '../../../model/errors.ts'
 import { INT32_MAX } from '../../../model/id-schemas.ts'
 import type { NodeId } from '../../../model/ids.ts'
