@@ -125,15 +125,15 @@ function compressBlock(block: CodecInput, output: CodecOutput, finder: MatchFind
   for (;;) {
     const hasMatch = finder.findNextMatch(block)
     const literalBytes = hasMatch ? finder.literalBytes : block.remaining
-    const matchCount = hasMatch ? finder.matchBytes - MATCH_MIN_BYTES : 0
+    const lengthCode = hasMatch ? finder.matchBytes - MATCH_MIN_BYTES : 0
     output.writeByte(
-      (Math.min(literalBytes, EXTENDED_LENGTH_MARKER) << 4) | Math.min(matchCount, EXTENDED_LENGTH_MARKER),
+      (Math.min(literalBytes, EXTENDED_LENGTH_MARKER) << 4) | Math.min(lengthCode, EXTENDED_LENGTH_MARKER),
     )
     writeExtraLength(output, literalBytes)
     output.copyLiterals(block, literalBytes)
     if (!hasMatch) return
     output.writeUint(finder.matchDistance, 2)
-    writeExtraLength(output, matchCount)
+    writeExtraLength(output, lengthCode)
     block.skip(finder.matchBytes)
   }
 }

@@ -52,6 +52,7 @@ function decompressFrame(
   const frameStart = output.length
   output.windowStart = frameStart
   for (let isLast = false; !isLast; ) {
+    // Bit 0 marks the frame's last block, bits 1 and 2 are the type, and the rest is the size.
     const header = input.uint(3)
     const type = (header >> 1) & 3
     const size = header >> 3
@@ -184,6 +185,7 @@ class ZstdBlockDecoder {
     const coded = block.readSlice((sizes / range) | 0)
     if (mode === NEW_TABLE_MODE) this.huffmanTable = readHuffmanTable(coded)
     if (this.huffmanTable === null) throw malformedDataError('a block repeats a table that is not there')
+    // Format 0 has one stream, and the others have four.
     const streamSizes = format === 0 ? [] : [coded.uint16(), coded.uint16(), coded.uint16()]
     const streams = [...streamSizes.map((size) => coded.readSlice(size)), coded]
     const literalsPerStream = Math.ceil(literals.length / streams.length)
@@ -246,6 +248,8 @@ class ZstdBlockDecoder {
   /** A match's distance. Values 1 to 3 select a recent distance, shifted by one without literals (RFC 8878 section 3.1.1.5). */
   #resolveOffset(offsetValue: number, literalBytes: number): number {
     const distances = this.#repeatOffsets
+    // `rank` is the place of the chosen distance among the recent ones, and 3 stands for the newest minus 1. Larger values of `offsetValue`
+    // give a new distance, and a rank of at least 3. The result moves to the front, and the distances before its place move back.
     const rank = literalBytes === 0 ? offsetValue : offsetValue - 1
     let distance = offsetValue - 3
     if (distance <= 0) distance = rank === 3 ? distances[0]! - 1 : distances[rank]!
@@ -357,6 +361,7 @@ function buildFseTable(counts: readonly number[], sizeLog2: number): EntropyDeco
       while (state >= rareFrom)
     }
   }
+  // The states of a symbol are numbered upward from its count. That number gives the bits to read, and the base of the next state.
   const ranks = counts.map(Math.abs)
   for (let state = 0; state < size; state++) {
     const symbol = entries[state]!

@@ -110,7 +110,8 @@ interface BatchCuts<Group> {
 
 /**
  * Sorts the records of a batch into groups by their keys, and makes one cut for each group. The batch is decompressed only once.
- * @param groupOf gets a record's key as a `toByteString`, and returns its group; undefined leaves the record out
+ * @param groupOf gets a record's key as a `toByteString`, and returns its group; undefined leaves the record out. Records without a key, or
+ * with one above LOOKUP_KEY_MAX_BYTES, are always left out.
  * @throws VltavaError INVALID_RECORD, MESSAGE_TOO_LARGE
  */
 export function cutByKey<Group>(

@@ -7,7 +7,7 @@
 //   16          1    magic                   2; outside the CRC
 //   17          4    CRC-32C                 of everything from the attributes to the end
 //   21          2    attributes              bits 0-2 compression, 3 timestamp type, 4 transactional, 5 control,
-//                                            6 delete horizon, 7-15 reserved
+//                                            6 delete horizon (here: erasure marker), 7-15 reserved
 //   23          4    last offset delta       last offset minus base offset
 //   27          8    base timestamp          ms since 1970; records hold deltas to it
 //   35          8    max timestamp           ms since 1970

@@ -1,5 +1,7 @@
 // Validates received record batches, on leaders, followers and consumers. CORRUPT_MESSAGE means that the bytes were corrupted in transit or
 // on disk; another replica may have them intact. INVALID_RECORD means intact bytes with invalid content.
+//
+// `validateBatch` checks only the framing, checksum and header. `validateBatches` also checks the records, and the topic's rules for them.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { type ErrorName, VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, COMPRESSED_BATCHES_MAX, RECORD_ERRORS_MAX } from '../../model/limits.ts'

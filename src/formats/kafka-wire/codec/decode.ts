@@ -61,6 +61,7 @@ export class Decoder {
       case 'uuid':
         return toBase64Url(this.#readBytesWithoutCopy(UUID_BYTES))
       case 'struct':
+        // A nullable struct begins with a signed byte, which is negative for null.
         return this.#version >= field.nullableSince && this.#readUint8() >= 0x80
           ? null
           : this.#readStruct(field)
@@ -112,6 +113,7 @@ export class Decoder {
     this.#checkElementCount(count)
     for (let i = 0; i < count; i++) {
       const tag = this.#readVarint()
+      // Skip the field first. A known one is then read with `#end` moved to its end, so that it cannot reach into the next.
       const start = this.#advance(this.#readVarint())
       const field = struct.tagged.find((known) => known.tag === tag)
       if (field === undefined || !isInVersion(field, this.#version)) continue

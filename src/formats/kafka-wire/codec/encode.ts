@@ -95,13 +95,14 @@ export class Encoder {
     }
   }
 
-  /** Writes an empty value if this version does not allow null, so that handlers need not check the version. */
+  /** Except for a struct, writes an empty value if this version does not allow null, so that handlers need not check the version. */
   #writeNull(field: Field): void {
     if (field.kind === 'struct') this.#writeInteger(-1, 1)
     else this.#writeLength(field, this.#version >= field.nullableSince ? -1 : 0)
   }
 
   #writeStruct(struct: Field, value: StructValue): void {
+    // A nullable struct begins with the byte 1, or -1 for null.
     if (this.#version >= struct.nullableSince) this.#writeInteger(1, 1)
     for (const field of struct.plain) {
       if (!isInVersion(field, this.#version)) continue
