@@ -155,6 +155,7 @@ export function createHandler(options: HandlerOptions): Handler {
   return Object.assign(handle, { close, [ASYNC_DISPOSE]: close })
 }
 
+/** The first pull starts the body. `write` always returns false, so each further chunk waits for a pull. */
 function toWebStream(body: StreamedBody): ReadableStream<Uint8Array> {
   let hasStarted = false
   const pull = (controller: ReadableStreamDefaultController<Uint8Array>): void => {

@@ -204,6 +204,7 @@ async function append(
   const options = { id, headers: toHeaderBytes(headers), timeout: REQUEST_TIMEOUT_MS }
   if (version === undefined) return await topic.raw.append(key, values, options)
   for (;;) {
+    // Here undefined means that `*` has found no key, and null that the key must be absent.
     const ifVersion = version === '*' ? (await topic.raw.get(key!))?.version : version
     if (ifVersion === undefined && id === undefined) throw absentKeyError()
     // The key is absent, but this may be the retry of a request that has succeeded, such as a DELETE. So append with a condition that never
@@ -242,7 +243,7 @@ function requireEachFits({ topic, key }: AnyCall, view: TopicView, write: Write,
   throw new HttpError('BODY_TOO_LARGE', message)
 }
 
-/** Its error is `definite` only if none of the records is stored. */
+/** Returns a receipt for each record, or its timer id if it is delayed. Its error is `definite` only if none of the records is stored. */
 async function send(
   { topic, key }: AnyCall,
   { values, headers }: Write,
@@ -279,6 +280,7 @@ function delayOf(url: URL): number | undefined {
   throw badRequest(`The delay must be ${DURATION_FORMS}, and at most 366 days; got ${showValue(text)}.`)
 }
 
+/** JSON is checked, and loses its byte-order mark (0xef…) unless headers are stored. */
 function singleValue(request: Request, body: Uint8Array, stored: TextHeaders): Write {
   const type = contentTypeOf(request)
   const mediaType = mediaTypeOf(type ?? '')

@@ -1,7 +1,7 @@
 // Limits the memory and the concurrent reads of the HTTP handler, so that no caller can starve the others or fill the heap (HTTP-12). A
 // caller is whoever a request counts for, usually a user or a token. A `Budget` is one limit that all callers share, and a `Reservation` is
 // the part of it that one request holds. Request bodies and pages (the data of a read's response) have separate budgets, so that readers
-// and writers cannot starve each other.
+// and writers cannot starve each other. `LivePlaces` limits the long polls and event streams.
 import type { Clock } from '../../base/clock.ts'
 import { FairSet } from '../../base/fair-set.ts'
 import type { NodeId } from '../../model/ids.ts'

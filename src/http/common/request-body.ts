@@ -59,7 +59,10 @@ export async function readBody(
   return body
 }
 
-/** Collects the parts of the body, and reserves memory for each. Once the request is refused, the rest is discarded. */
+/**
+ * Collects the parts of the body, and reserves memory for each. It ends with the last part or with `refuse`, whichever first removes the
+ * upload from `budgets.uploads`. After a refusal, a mounted handler reads and discards the rest, and any other cancels the body.
+ */
 function receive(call: Call<string | null>, admit: Admit): Promise<Uint8Array> {
   const { request, memory, budgets, isMounted } = call
   const { clock } = call.topic.context.environment

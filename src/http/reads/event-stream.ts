@@ -37,6 +37,7 @@ export class EventStream implements PageListener, BodyListener {
   readonly #live: LiveRead
   /** A value that the reader repeats in its next URL, so that no cache answers that request. */
   readonly #cursor: string
+  /** The promise of `open`, until the first page has been read. */
   #opening: { readonly resolve: () => void; readonly reject: (thrown: unknown) => void } | null = null
   #sentOffset = ''
   #isSentUpToDate = false
@@ -62,7 +63,7 @@ export class EventStream implements PageListener, BodyListener {
 
   /**
    * A page is news if it has data, or says that the stream is closed or the reader has caught up. An offset that has moved without data is
-   * sent only in place of a keep-alive.
+   * sent only if something must go out anyway: the first page, the last one, or a keep-alive.
    */
   onPage(page: Page, isLast: boolean): void {
     const nowMs = this.#context.environment.clock.monotonicMs()

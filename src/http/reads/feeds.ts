@@ -3,6 +3,8 @@
 //
 // A feed *covers* a reader if it has every record from that reader's position on. A reader that is not covered reads the log, and gets any
 // error from there. So no records are kept for a stalled reader.
+//
+// `Feed` is one cache, and `FeedBuffer` limits the memory of all. `Feeds` opens them, and `PartitionFeeds` runs their consumers.
 import { fromByteString, toByteString } from '../../base/bytes.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { groupBy, LinkedQueue, QueueNode } from '../../base/collections.ts'

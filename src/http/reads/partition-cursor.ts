@@ -54,10 +54,11 @@ export class PartitionCursor {
   #feed: Feed | null = null
   #listener: () => void = () => {}
   #isAtEnd = false
+  /** Whether the last page ended before the log's end. Before the first read, both this and `#isAtEnd` are false. */
   #hasBacklog = false
   /** It waits only once, because a busy partition always has some transaction open. */
   #hasWaitedForTransactions = false
-  /** Whether the feed lacked the cursor's position at the last `follow`. The first miss reads the log at once, and later ones poll. */
+  /** Whether the feed lacked the cursor's position at the last `follow`. */
   #wasUncovered = false
 
   constructor(context: ReadContext, address: CursorAddress, position: PartitionCursor['position']) {
@@ -94,7 +95,10 @@ export class PartitionCursor {
     return page
   }
 
-  /** Calls the listener whenever there may be new records. Returns how long the reader may wait for that before it reads again. */
+  /**
+   * Calls the listener whenever there may be new records. Returns how long the reader may wait for that before it reads again: 0 if there
+   * is more to read, Infinity at the end of a feed that has its position, and otherwise 0 at first and then POLL_INTERVAL_MS.
+   */
   follow(listener: () => void): number {
     if (!this.#isAtEnd) return 0
     if (this.#feed === null || this.#feed.isClosed) {

@@ -54,6 +54,7 @@ export class ReadModes {
     return this.#liveReads.open.size
   }
 
+  /** @param open opens the source at an offset. It is `openRecords` (record-source.ts) or `openStream` (streams/stream-source.ts). */
   async serve(call: Call<string | null>, open: (offset: string) => Promise<Source>): Promise<Reply> {
     const mode = parameter(call.url, 'live')
     if (mode !== null && mode !== 'sse' && mode !== 'long-poll')
@@ -78,6 +79,7 @@ export class ReadModes {
         return this.#pageReply(call.request, start, source, page, headers, memory)
       }
       const cursor = this.#nextCursor(parameter(call.url, 'cursor'))
+      // This only refuses early if there is no place. `#openLive` takes it.
       call.budgets.liveReaders.requirePlace(call.caller)
       if (mode === 'sse') memory.readBytes = PART_BYTES
       const live = this.#openLive(call, await open(start), memory, mode)

@@ -56,6 +56,7 @@ export function joinData(parts: readonly Uint8Array[], isJson: boolean): Uint8Ar
   if (parts.length <= 1) return parts[0] ?? null
   if (!isJson) return concatBytes(parts)
   const joined = new Uint8Array(parts.reduce((sum, { length }) => sum + length - 1, 1))
+  // Each array begins on the closing bracket of the one before, and its opening bracket becomes a comma.
   let at = 0
   for (const array of parts) {
     joined.set(array, at)
@@ -109,7 +110,7 @@ export class LiveReads {
 
 /**
  * The loop behind a long poll or an event stream. It reads the next page from its source, hands it to a listener, and waits until the
- * source may have changed.
+ * source may have changed. The listener, an `EventStream` or the long poll in read-modes.ts, calls `wait` to go on and `close` at the end.
  *
  * It uses callbacks, and a waiting reader holds no promise and keeps its timer. Anything that it allocated for each wait would live long
  * enough to reach V8's old generation, and with thousands of readers the garbage collections would take most of the time.

@@ -39,7 +39,7 @@ type RawRecord = TypedRecord<Uint8Array | null, Uint8Array>
 export class StreamExpiry {
   erasedCount = 0
   readonly #store: StreamStore
-  readonly #due: Topic<Uint8Array | null, Uint8Array>
+  readonly #expiryTopic: Topic<Uint8Array | null, Uint8Array>
   readonly #stop = new AbortController()
   readonly #sleeper: InterruptibleSleep
   readonly #log: RateLimitedLog
@@ -50,7 +50,7 @@ export class StreamExpiry {
   constructor(store: StreamStore) {
     const { client, context, name } = store.topic
     this.#store = store
-    this.#due = client.topic(`expiry.${name}`, RAW)
+    this.#expiryTopic = client.topic(`expiry.${name}`, RAW)
     this.#sleeper = new InterruptibleSleep(context.environment.clock)
     this.#log = new RateLimitedLog(context.environment)
     this.#running = this.#run()
@@ -86,7 +86,7 @@ export class StreamExpiry {
 
   async #work(signal: AbortSignal): Promise<void> {
     const { client, name } = this.#store.topic
-    const due = this.#due
+    const due = this.#expiryTopic
     // A misspelt name must not leave a topic for timers behind.
     await this.#store.topic.freshView(signal)
     // Nobody needs a finished timer. An existing topic may have any retention, since that waits for the eraser.
@@ -145,7 +145,7 @@ export class StreamExpiry {
     const [earliestMs, latestMs] = [clock.wallMs() - TIMER_REACH_MS, clock.wallMs() + TIMER_REACH_MS]
     const when = typeof due === 'number' ? { at: Math.min(Math.max(due, earliestMs), latestMs) } : due
     try {
-      await this.#due.send(cpu.encodeUtf8(id), { key, timerId, ...when })
+      await this.#expiryTopic.send(cpu.encodeUtf8(id), { key, timerId, ...when })
     } catch (thrown) {
       if (!hasCode(thrown, 'MESSAGE_TOO_LARGE', 'RECORD_TOO_LARGE')) throw thrown
       this.#skip(record, thrown.message)

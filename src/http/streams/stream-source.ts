@@ -50,6 +50,7 @@ export async function openStream(
   const { cpu, clock } = topic.context.environment
   const { topicId, partitions } = await topic.view()
   const key = cpu.encodeUtf8(path)
+  // null means that the reader begins at the log start, and looks for the stream's first record.
   const start = offset === NOW || (offset === START && tail.count === 0) ? tail : (given ?? null)
   const cursor = new PartitionCursor(
     context,
@@ -144,7 +145,10 @@ class StreamSource implements Source {
     }
   }
 
-  /** Returns the state of a record that has data, null for one that has none, and an error if the stream does not go on. */
+  /**
+   * Checks the next record, and updates `#position` and `#latest`. Returns the state of a record that has data, null for one that has none
+   * or is of an earlier stream, and an error if the stream does not go on.
+   */
   #advance(record: ConsumerRecord): StreamState | HttpError | null {
     const { value, offset, leaderEpoch, timestampMs } = record
     const header = record.headers.findLast(({ key }) => key === STATE_HEADER)?.value

@@ -164,7 +164,7 @@ export function hasEnded({ state, timestampMs }: Pick<StreamHead, 'state' | 'tim
   return state.endsAt !== undefined && timestampMs >= state.endsAt
 }
 
-/** When the stream expires unless it is used before; infinite if it never does. */
+/** When the stream expires unless it is used before; infinite if it never does, and 0 if it has ended. */
 export function expiryMsOf({ state, timestampMs }: Pick<StreamHead, 'state' | 'timestampMs'>): number {
   if (state.endsAt !== undefined) return hasEnded({ state, timestampMs }) ? 0 : state.endsAt
   if (state.ttl === undefined) return state.expiresAt ?? Number.POSITIVE_INFINITY
@@ -272,7 +272,7 @@ export function decideAppend(head: StreamHead | null, request: AppendRequest): D
   }
 }
 
-/** Returns null if the request is the producer's next one. */
+/** Returns null if the request is the producer's next one, and `done` if it repeats an earlier one. */
 function checkProducer(
   [id, epoch, sequence]: ProducerState,
   known: ProducerState | undefined,

@@ -93,7 +93,7 @@ export class StreamStore {
     return head
   }
 
-  /** The writes of one path take turns, in the order of the calls. */
+  /** The writes of one path take turns, in call order. `decide` may run repeatedly, and gets null if the stream is absent or expired. */
   write(path: string, decide: (head: StreamHead | null) => Decision): Promise<WriteResult> {
     const deadlineMs = this.#clock.monotonicMs() + REQUEST_TIMEOUT_MS
     const run = (): Promise<WriteResult> => this.#write(path, decide, deadlineMs)
@@ -214,7 +214,7 @@ export class StreamStore {
   /**
    * Erases an expired stream. An erasure has no condition, so a conditional record first ends the stream. A gateway's wrong clock then
    * cannot cost data. If its clock is slow and it still appends, that append and the ending record conflict. If its clock is fast, its
-   * ending record gets too early a timestamp from the leader, and ends nothing.
+   * ending record gets too early a timestamp from the leader, and ends nothing (`early`).
    */
   async #expire(path: string, head: StreamHead): Promise<'erased' | 'conflict' | 'early'> {
     const end = { state: { ...stateWithoutData(head), endsAt: expiryMsOf(head) }, data: null }
