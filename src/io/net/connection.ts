@@ -495,6 +495,7 @@ export class Connection {
     this.#requests.failOverdueRequests()
   }
 
+  /** Handles a response for which no request waits. It is a push, the end of the pushes (the kind `response`), or else late. */
   #receivePush(frame: Frame): void {
     const open = this.#openResponses?.get(frame.correlationId)
     if (open === undefined) this.#lateResponseCount++
@@ -527,6 +528,7 @@ export class Connection {
     return pushes
   }
 
+  /** Settles a request with its first response. Any kind but `response` announces that pushes follow. */
   #resolveWithResponse<A extends AnyApi>(
     api: A,
     response: Frame,

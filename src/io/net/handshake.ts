@@ -142,6 +142,7 @@ function handleHello(
     throw new VltavaError('INVALID_REQUEST', 'A connection says hello once.')
   }
   const clusterId = options.clusterId()
+  // `peer` is null for a client, and so is `proof` below. Only a client that will not log in is admitted at once.
   const { peer } = request
   connection.clientId = request.clientId
   const caller = `${peer === null ? 'the client' : `node ${peer.nodeId}`} at ${connection.remoteAddress}`
@@ -259,7 +260,7 @@ const PERMANENT_ERRORS: ReadonlySet<string> = new Set([
 
 /**
  * Logs peer handshakes that fail permanently: wrong secret, wrong cluster, duplicate node id, too old a release. Nodes retry several times
- * a second, so each peer and error code is logged only once.
+ * a second, so a peer's error is logged only if its code differs from the last one. It also logs the clients that are too old.
  */
 export class PeerFailureLog {
   readonly #log: Log

@@ -1,8 +1,10 @@
 // A forced recovery (`vltava cluster recover`) starts a new history of a cluster under the same cluster id. Each node knows the id of the
 // last recovery that it belongs to. This gate keeps the nodes from before a recovery apart from those of the recovered cluster.
-// In the handshake, both nodes state their recovery id. A node that dials a node of a later recovery adopts that id if it has not joined a
-// cluster yet. Otherwise it learns that it is superseded, and stops; if the recovered cluster lists it as a standby, it may rejoin.
-// A standby is a node that copies all partitions and the metadata, but is no replica and has no vote.
+//
+// In the handshake, both nodes state their recovery id. A node that dials a node of a later recovery (`checkDialed`) adopts that id if it
+// has not joined a cluster yet. Otherwise it learns that it is superseded, and stops. It may rejoin if the recovered cluster lists it as a
+// *standby*, a node that copies all partitions and the metadata, but is no replica and has no vote. A node that is dialed (`refusalOf`) at
+// most refuses the caller.
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import {

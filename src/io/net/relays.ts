@@ -64,6 +64,7 @@ export class Relays {
       for (const channel of [...channels.values()]) channel.abort()
   }
 
+  /** Runs on the relaying node: dials the target, and joins that channel to the caller's tunnel. */
   async #handleOpenRelay({ connection, body }: Call<typeof openRelay>): Promise<void> {
     const caller = this.#add(connection, body.relayId, connection.remoteAddress)
     let target: Channel
@@ -188,7 +189,7 @@ class RelayChannel implements Channel {
     else this.close(CLOSE_CODES.MESSAGE_TOO_LARGE.code, `a message of ${message.length} bytes`)
   }
 
-  /** Called when the other end closes the tunnel, or the connection that carries it closes. */
+  /** Ends this side, as when the other end or the carrier has closed. Unlike `abort`, it does not notify the other end. */
   onTunnelClosed(reason: CloseReason = RELAY_ENDED): void {
     if (!this.isOpen) return
     this.#closeReason = reason

@@ -163,7 +163,7 @@ export class RequestTable {
 
   /**
    * Fails the requests whose time is up, and sets the timer for the next check. A request past its deadline that may still get its response
-   * becomes *overdue*, and causes the ping of step 2. `isDelayed` marks one that has reached only its hard timeout.
+   * becomes *overdue*, and causes the ping of step 2. `isDelayed` marks an expired request that has reached only its hard timeout.
    */
   #failTimedOutRequests(): void {
     const nowMs = this.#clock.monotonicMs()
@@ -206,7 +206,10 @@ export class RequestTable {
     for (const { request, isDelayed } of expired) request.onFailure(timeoutError(request, isDelayed))
   }
 
-  /** When the request times out, unless more response bytes arrive. */
+  /**
+   * When the request times out. Past its deadline, it gets `timeoutMs` from the last download progress, unless it is overtaken: the remote
+   * end has confirmed bytes that were sent after it became overdue (step 3).
+   */
   #timeoutAtMs(entry: RequestEntry, nowMs: number, downloadedAtMs: number): number {
     const { deadlineMs, sentBytesWhenOverdue, request } = entry
     const isOvertaken =

@@ -2,7 +2,8 @@
 // decodes the request, applies a client's quotas, runs the handler, and sends its response or its error.
 //
 // An accepted connection begins in the stage `new`. Its hello makes it a `client`, or `greeted` until it has authenticated. Another node
-// becomes a `peer` by proving the cluster secret. Only a peer has an `identity`, and quotas do not apply to it.
+// becomes a `peer` by proving the cluster secret. Only a peer has an `identity`, and quotas do not apply to it. `mayCall` says what each
+// stage may call.
 import { AssertionError, assert } from '../../base/assert.ts'
 import type { Log } from '../../base/log.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
@@ -223,6 +224,7 @@ export class Router implements Dispatcher {
       connection.respond(api, frame, result, throttleMs)
       return
     }
+    // An open response, with a throttle time of 0, tells the caller that pushes may follow. A throttled caller gets none.
     connection.respond(api, frame, result, 0, FRAME_KIND.openResponse)
     result.push(this.#pushSender(call)).then(
       () => connection.endPushes(frame),

@@ -1,5 +1,11 @@
 // Replaces connections that are stuck after a network outage. TCP backs off its retransmissions exponentially, so a connection
 // can stay silent for as long again as the outage lasted, while a new connection works immediately.
+//
+// Each connection has a checker, which goes through these steps:
+// 1. It pings the connection if that expects a response and is silent (`#checkLiveness`).
+// 2. If the silence lasts for the ping timeout, it dials a successor (`#dialReplacement`).
+// 3. If the old connection is still silent once the successor works, it aborts the old one. Otherwise it closes the successor.
+// The ping timeout is the larger of two: one measured on this connection, and one inherited from the connection that it replaced.
 
 import { setTimerAfterIo } from '../../base/async/deadlines.ts'
 import { InterruptibleSleep } from '../../base/async/waiting.ts'
@@ -109,6 +115,7 @@ class ConnectionLivenessChecker {
   #sentBytesWhenLastActive = 0
   #pongCountAtLastCheck = 0
   #lastActiveAtMs = 0
+  /** null while no ping is outstanding. */
   #pingedAtMs: number | null = null
   #measuredPingTimeoutMs = PING_TIMEOUT_MIN_MS
   /** A raised ping timeout handed over from the replaced connection, so that its aborted requests have time to be resent. */

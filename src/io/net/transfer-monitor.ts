@@ -116,6 +116,7 @@ export class TransferMonitor {
     this.#pingIfWindowHalfFull()
   }
 
+  /** Called for each complete message. Unless it is a response (`isRequested`), its bytes do not count as download progress. */
   recordReceived(bytes: number, isRequested: boolean): void {
     this.#receivedBytesAtMessageEnd = this.#receivedBytes()
     if (!isRequested) this.#nonResponseBytes += bytes + FRAME_HEADER_BYTES
@@ -162,6 +163,7 @@ export class TransferMonitor {
     if (hasProgressed) this.#downloadProgressAtMs = this.#lastDownloadPollAtMs
     if (hasProgressed || requestedBytes < this.#receivedBytesAtLastProgress)
       this.#receivedBytesAtLastProgress = requestedBytes
+    // The link counts as saturated for as long as polls in close succession each find a partly received message.
     if (nowMs - this.#lastDownloadPollAtMs > THROUGHPUT_SAMPLE_GAP_MAX_MS)
       this.#downloadWindow.endSaturation()
     if (receivedBytes - this.#receivedBytesAtMessageEnd >= MIN_PROGRESS_BYTES)
@@ -387,7 +389,10 @@ export class MessagePipe implements LivenessSignals {
     }
   }
 
-  /** `partialBytes` counts the received bytes of an incomplete message; 0 between messages. */
+  /**
+   * Sends progress reports while a message is slow to arrive. `partialBytes` counts the received bytes of an incomplete message; 0 between
+   * messages.
+   */
   onSocketRead(partialBytes: number): void {
     if (partialBytes === 0) {
       this.#progressReportDueMs = null
@@ -412,6 +417,7 @@ export class MessagePipe implements LivenessSignals {
     this.#lastSendIdleCheck = { atMs: nowMs, sentBytes: this.sentBytes }
   }
 
+  /** Sends a pong for the ping with this id, or a progress report if the id is 0. `partialBytes` is as in `onSocketRead`. */
   #sendReceivedBytes(correlationId: number, partialBytes: number): void {
     const body = progressReportSchema.encode({
       receivedBytes: this.#completedMessageBytes + partialBytes,

@@ -131,6 +131,7 @@ export class LogDirectory {
   readonly journal: Journal
   readonly topicDirectories: TopicDirectories
   readonly meter: DiskMeter
+  /** Called once `adoptClusterId` has stored the id. Set by server/node-history.ts. */
   onClusterJoined: () => void = () => {}
   readonly #context: DirectoryContext & LogEnvironment
   readonly #lock: DirectoryLock
@@ -531,7 +532,10 @@ export class LogDirectory {
       : null
   }
 
-  /** Saves the recovery points and the high watermarks. Partitions that are not in the map keep their previous high watermark. */
+  /**
+   * Saves the recovery points and the high watermarks. Partitions that are not in the map keep their previous high watermark. It also
+   * retries the creation of the journal, writes the index files, and closes idle files.
+   */
   async checkpoint(highWatermarks: ReadonlyMap<PartitionKey, Offset>): Promise<void> {
     this.#journalManager.prepare().catch(() => {})
     // Before any await, so that these values cannot undo a later `lowerHighWatermark`.

@@ -106,7 +106,10 @@ export class RequestMemoryPool {
   }
 }
 
-/** One client's share of the pool: its partly received message and its requests in progress. */
+/**
+ * One client's share of the pool: its partly received message and its requests in progress. `read` pauses the socket if the pool is full or
+ * a quota throttles the client. It resumes in `grantMemoryAndResume`, once neither is the case.
+ */
 export class ConnectionMemoryAccount implements RequestMemoryTracker {
   readonly socket: PausableSocket
   readonly #pool: RequestMemoryPool

@@ -1,5 +1,5 @@
 // Validates certificates and keys up front and normalizes their PEM, because Node silently ignores unreadable CAs and OpenSSL's
-// errors do not name the file.
+// errors do not name the file. Start at `parseCredentials`. The file also has the TLS options, and reads the validity of certificates.
 import type { KeyObject, X509Certificate } from 'node:crypto'
 import type { SecureContextOptions } from 'node:tls'
 import { VltavaError } from '../../../model/errors.ts'

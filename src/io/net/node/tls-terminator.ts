@@ -1,5 +1,6 @@
 // Terminates TLS for a listener. The first byte distinguishes TLS from plaintext, so one port can serve both while a cluster
-// migrates to TLS (ADR 33).
+// migrates to TLS (ADR 33). A socket goes from `accept` through `#beginHandshake` and, with TLS, `#onSecureConnection` to `#onAccepted`.
+// The file also derives the principal name of a client certificate.
 
 import type { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'

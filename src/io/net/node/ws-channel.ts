@@ -91,13 +91,14 @@ export class WsChannel implements Channel, LivenessSignals {
   readonly #outputBuffers: OutputBuffers | undefined
   readonly #readBuffers: FrameReadBuffers | null
   readonly #frameHeaderParser = new FrameHeaderParser()
-  /** This connection's use of the request memory pool. Set only on the server side of client connections. */
+  /** This connection's use of the request memory pool. `admit` sets it, and only for a client. */
   #memoryAccount: ConnectionMemoryAccount | null = null
   #handlers: ChannelHandlers | null = null
   #isDeliveringEvents = true
   #messageMaxBytes = MESSAGE_MAX_BYTES
   #bytesSinceLastMessage = 0
   #pongCount = 0
+  /** Reading is paused while either is true. `owner` is the channel's user, through `setPaused`. */
   readonly #pausedBy = { owner: false, memoryPool: false }
   #pausedKeepaliveTimer: Timer | null = null
   #closeTimer: Timer | null = null
@@ -138,6 +139,8 @@ export class WsChannel implements Channel, LivenessSignals {
       this.#error ??= error
     })
     ws.on('close', (code, reason) => this.#onSocketClosed(code, reason))
+    // A read takes one of two paths. If it has only whole frames, `readWholeFramesDirectly` delivers its messages. Any other read goes to
+    // ws, which emits them, and then to `#onRead`.
     const pool = options.receiveBuffers
     if (pool === undefined || this.#readBuffers !== null) socket.on('data', this.#onRead)
     else

@@ -94,6 +94,7 @@ export class WsFrameWriter {
     if (callbacks !== null) for (const callback of callbacks) callback()
   }
 
+  /** The header of a frame with `length` bytes of payload, followed by a copy of the first `copiedCount` parts. */
   #buildFrameStart(length: number, parts: readonly Uint8Array[], copiedCount: number): Buffer {
     const lengthBytes = length < LENGTH_OF_16_BITS ? 0 : length < 65_536 ? 2 : 8
     const headerBytes = 2 + lengthBytes + (this.#isMasked ? MASK_BYTES : 0)
@@ -235,6 +236,7 @@ export class FrameHeaderParser {
     return this.#completedMessageCount
   }
 
+  /** Continues with the next bytes of the stream. Each round of the loop takes either a run of payload or one byte of a header. */
   read(chunk: Uint8Array, end: number = chunk.length): void {
     let position = 0
     while (position < end) {

@@ -69,6 +69,7 @@ class WsListener implements Listener {
   readonly #tlsTerminator: TlsTerminator | null
   readonly #tlsSockets = new WeakMap<Duplex, AcceptedSocket>()
   #port = 0
+  /** null until `close` is called. */
   #fullyClosedDeferred: Deferred<void> | null = null
   #isServerClosed = false
 

@@ -60,7 +60,12 @@ export class FrameReadBuffers {
     if (this.#spares.push(buffer) > SPARES_MAX) this.#spares.shift()
   }
 
-  /** Call this after a read into `nextReadBuffer`. Returns the bytes for ws, or null while a frame's payload is incomplete. */
+  /**
+   * Call this after a read into `nextReadBuffer`. Returns the bytes for ws:
+   * - After a read into a payload's buffer: the payload once it is whole, and null until then.
+   * - After a read into the scratch buffer: a copy. If the read ends within a payload, that part moves to a buffer of its own instead,
+   *   which the next reads fill.
+   */
   takeBytesToForward(readBytes: number): Buffer | null {
     const headers = this.#headerParser
     this.#lastReadBytes = readBytes
@@ -194,6 +199,7 @@ class PayloadAssembler {
     this.#payload = bytes.subarray(payloadStart)
     this.#filledBytes = this.#payload.length
     const before = bytes.subarray(0, payloadStart)
+    // If only a header precedes the payload, ws gets a copy of it, so that the read can be freed later.
     this.#firstRead = before.length <= HEADER_MAX_BYTES ? read : null
     this.#forward(this.#firstRead === null ? before : Buffer.from(before))
   }

@@ -64,7 +64,8 @@ export class ErasureJournal {
   }
 
   /**
-   * The erasures in any topic of this name since the backup began, or before. The backup may have the markers of the first ones since.
+   * The erasures in any topic of this name: with `since`, all since the backup began, of which it may already have the first markers; with
+   * `before`, those that the backup has noted.
    * @throws VltavaError RESTORE_REFUSED if there are too many; the errors of the store
    */
   async read(backupId: string, topic: TopicName, when: When): Promise<JournaledErasure[]> {
@@ -157,7 +158,8 @@ export class TopicOrigins {
   }
 
   /**
-   * Deletes the origins of deleted topics, once the backups from before the deletion are gone, and no other origin leads through them.
+   * Deletes the origins of deleted topics, once the backups from before the deletion are gone, and no other origin leads through them. The
+   * first call that finds a topic deleted writes the newest backup into its origin, as `lastBackupId`.
    * @param readCluster is called after the listing, so that it knows every listed topic
    */
   async deleteUnused(

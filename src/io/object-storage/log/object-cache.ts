@@ -122,7 +122,7 @@ export class ObjectCache {
     return this.#queue.length === 0 && this.#fits(sizeBytes, READ_AHEAD_SHARE)
   }
 
-  /** A failure is not cached. */
+  /** Queues a load, and enters its promise under its keys at once, so that other readers share it. A failure is not cached. */
   load<T>({ keys, sizeBytes, fetch, measure, recycle, isOlderManifest = false }: Load<T>): Promise<T> {
     if (this.#queue.length >= REMOTE_QUEUED_LOADS_MAX) {
       const message = `${REMOTE_QUEUED_LOADS_MAX} reads already wait for the object store; try again later.`

@@ -62,6 +62,7 @@ export interface WriteContext {
   readonly environment: { readonly cpu: ChecksumsAndCodecs; readonly clock: Clock; readonly random: Random }
 }
 
+/** Why the source is read: to build the index, for a checksum that the store needs before the PUT, or to send the bytes. */
 export type UploadPass = 'scan' | 'checksum' | 'send'
 
 /** Supplies the batches to upload, and what the index says about them. Any of the functions may throw to cancel the upload. */
@@ -158,6 +159,7 @@ export async function putBackObject(
   }
 }
 
+/** The first pass. A small object comes back as `buffered`. A large one has a `checksum` instead, if the store computes one. */
 async function scanSource(
   context: WriteContext,
   source: ObjectSource,

@@ -45,6 +45,7 @@ interface RangeCheckOptions {
 export class RangeCheck {
   readonly #context: ReadContext
   readonly #options: RangeCheckOptions
+  /** The results by object name; null for an object without damage. */
   readonly #known = new Map<string, RangeDamage | null>()
 
   constructor(context: ReadContext, options: RangeCheckOptions) {
@@ -80,6 +81,7 @@ export class RangeCheck {
     return damage
   }
 
+  /** Checks one object and, for a manifest, those below it. `found` is the damage, or null for an intact data object, or a manifest. */
   async #examine(reference: ManifestReference, within?: OffsetRange): Promise<RangeDamage | null> {
     const { readsRecords, onChecked } = this.#options
     const found = isDataObject(reference)

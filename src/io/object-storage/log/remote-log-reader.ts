@@ -236,6 +236,7 @@ function collectBatches(
       aborted: [],
     }
   }
+  // Extend the copy batch by batch. On reaching `verifiedEnd`, verify the next block; a damaged one adds nothing, which ends the loop.
   let end = start
   let nextOffset = offset
   for (let nextBlock = block + 1; end < verifiedEnd && nextOffsetOf(bytes, end) <= endOffset; ) {
@@ -366,6 +367,7 @@ async function findRemoteMaxTimestamp(
 ): Promise<number> {
   const bounds = clampBounds(range, within)
   let maxMs = -1
+  // A part that lies wholly within the bounds raises `maxMs` right here, and is therefore not opened.
   const needsDetail = (part: Summary): boolean => {
     if (part.baseOffset >= bounds.startOffset && part.endOffset <= bounds.endOffset)
       maxMs = Math.max(maxMs, part.maxTimestampMs)

@@ -52,7 +52,7 @@ const ABANDONED_AFTER_MS = 86_400_000
 const DIRECTORY_MODE = 0o770
 const FILE_MODE = 0o660
 
-/** Runs one file system operation of a call. */
+/** Runs one file system operation of a call when it is its turn (THREADS_MAX), and counts its end as progress for the call's timeout. */
 type Io = <Value>(operation: () => Promise<Value>) => Promise<Value>
 
 export class DirectoryStore implements ObjectStore {

@@ -43,6 +43,8 @@ export function exchange(
     call.signal.throwIfAborted()
     const request = (url.protocol === 'https:' ? httpsRequest : nodeHttp().request)(url, options)
     call.signal.addEventListener('abort', () => request.destroy())
+    // `rangeBody` is set if `RangeReads` has taken the body, and Node then sees an empty one. `reportedBytes` is null until the response
+    // begins.
     let rangeBody: Bytes | null = null
     let reportedBytes: number | null = null
     const onProgress = (receivedBytes: number): void => {

@@ -28,8 +28,8 @@ export class Md5Checksums {
   }
 
   /**
-   * Starts one checksum. It runs on the event loop if no thread can be started. That also applies after the thread has failed, until the
-   * idle timer has discarded that thread.
+   * Starts one checksum. It runs on the event loop after `close`, or if no thread can be started. That also applies after the thread has
+   * failed, until the idle timer has discarded that thread.
    */
   start(): BodyChecksum {
     if (!this.#isClosed) this.#thread ??= this.#startThread()

@@ -258,7 +258,10 @@ export class S3Store implements ObjectStore {
     )
   }
 
-  /** Repeats transient failures. Resolves to the last response, whatever its status. */
+  /**
+   * Repeats transient responses and network errors, up to ATTEMPTS in all. Resolves to the last response, whatever its status, and throws
+   * if the last attempt got none. During a long Retry-After, it sends nothing and resolves to the response that asked for the pause.
+   */
   async #send(request: S3Request): Promise<S3Response> {
     const { clock } = this.#options
     for (let attempt = 1; ; attempt++) {

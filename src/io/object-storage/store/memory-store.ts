@@ -273,6 +273,7 @@ export class MemoryObjectStore implements ObjectStore {
       { operation, key: path, nodeId },
       this.#random,
     )
+    // `arrive` schedules the moment at which the request reaches the bucket, and `respond` the one at which the caller learns the outcome.
     const arrive = (afterMs: number, run: () => void): void => {
       const release = (): void => void schedule(bucketClock, 0, run)
       if (until === undefined) schedule(bucketClock, afterMs, run)

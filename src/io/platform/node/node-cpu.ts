@@ -1,7 +1,8 @@
 // Checksums, UTF-8 and compression codecs for Node, with native code where it is available and faster.
 //
-// To decompress, a codec first tries the WebAssembly decoder. If that is unavailable or declines the input, the codec falls back to zlib
-// for gzip, and to the decoders in TypeScript otherwise. The WebAssembly decoder only lends its result, which the next call overwrites.
+// To decompress, a codec of `createNodeCpu` first tries the WebAssembly decoder. If that is unavailable or declines the input, the codec
+// falls back to zlib for gzip, and to the decoders in TypeScript otherwise. The WebAssembly decoder only lends its result, which the next
+// call overwrites.
 //
 // Each format has two codecs. The ordinary one serves readers, and copies that result. The strict one validates batches that arrive at a
 // broker, and also rejects input that Kafka's Java client could not read.

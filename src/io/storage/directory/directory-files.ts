@@ -1,7 +1,7 @@
 // The state files of a data directory:
 // - meta.json, the identity of the directory (directory-identity.ts).
 // - `clean-shutdown`, a marker that exists only while the node is stopped, and only if the stop has flushed everything.
-// - `broker-epoch`, the epoch of the broker's last registration.
+// - `broker-epoch`, the epoch of the broker's last registration, and whether the disk is still new (`isNewDisk`).
 // - Three checkpoints with one offset for each log: `recovery-points`, `high-watermarks` and `log-start-offsets`. The first two are not
 //   always written whole: added and removed logs can go into a small file of changes (OffsetCheckpoint).
 
@@ -316,7 +316,9 @@ class OffsetCheckpoint {
   /** Without it, the checkpoint is always written whole. */
   readonly #changesFile: AtomicFile | undefined
   readonly #beforeWholeWrite: (() => void) | undefined
-  /** The keys that were added or removed since the last whole write, each with the number of the last write that began before that. */
+  /**
+   * The keys added or removed since the last whole write, each with `#writeCount` at that time. A write that had already begun may lack it.
+   */
   readonly #changedKeys = new Map<string, number>()
   #writeCount = 0
   /** The checksum of the entries in the main file; null if the next write must be a whole one. */
@@ -368,7 +370,7 @@ class OffsetCheckpoint {
 
   /**
    * Writes the current offsets. Calls made during a write are coalesced into one further write.
-   * @param keys if given, only the addition or removal of these keys has to become durable.
+   * @param keys if given, only the addition or removal of these keys has to become durable. Otherwise the write is a whole one.
    */
   save(keys?: readonly string[]): Promise<void> {
     if (keys === undefined) this.#needsWholeWrite = true

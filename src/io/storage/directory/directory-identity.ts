@@ -273,6 +273,7 @@ export class MetadataCheckpoint {
       this.#timer.arm(this.#dependencies.clock.monotonicMs() + delayMs)
   }
 
+  /** Resolves to whether the write succeeded or was not needed. */
   async #write(): Promise<boolean> {
     const position = this.#position
     try {

@@ -129,6 +129,7 @@ export class DirectoryLock {
     }
   }
 
+  /** One attempt: writes the temporary lock file, takes the hold unless the pid alone shows a death, and competes for `lock`. */
   async #acquire(): Promise<Attempt> {
     const { fileSystem } = this.#options
     const tempLockPath = this.#pathOf(this.#tempLockName)
@@ -194,6 +195,7 @@ export class DirectoryLock {
       name = this.#pathOf(successorName(owner))
     }
     if (deadOwners.length === 0) return 'acquired'
+    // This starter has won a successor file. It takes over only if no owner has removed its probe since, and `lock` is still the same.
     let isUnchanged = true
     for (const { path, starterId } of probes) isUnchanged &&= (await this.#read(path))?.id === starterId
     if (!isUnchanged || (await this.#read(this.#path))?.id !== deadOwners[0]!.id) {
@@ -209,7 +211,11 @@ export class DirectoryLock {
     return 'acquired'
   }
 
-  /** Waits for a sign of life from the owner that the file at `ownerPath` names. Concurrent starters share one probe. */
+  /**
+   * Waits for a sign of life from the owner that the file at `ownerPath` names. Concurrent starters share one probe. The result is `alive`
+   * if the probe is gone or the owner writes a checkpoint, `dead` if the pid or the hold shows that meanwhile, and `changed` if the file no
+   * longer names this owner. After PROBE_WAIT_MS without any of these, it is the expired probe.
+   */
   async #probe(owner: LockOwner, ownerPath: string): Promise<ExpiredProbe | 'alive' | 'dead' | 'changed'> {
     const { fileSystem, directory, clock, log } = this.#options
     const path = this.#pathOf(probeName(owner))

@@ -40,7 +40,7 @@ export class JournalManager {
   readonly #files: DirectoryFiles
   readonly #path: string
   readonly #reserve: DiskReserve
-  /** The header of the empty journal file; null while there is no file. */
+  /** The header as recovery or creation left it, when the file was empty; null while there is no file. */
   #header: JournalHeader | null = null
   #isEnabled = false
   #isStopped = false
@@ -69,14 +69,20 @@ export class JournalManager {
     await this.#reserve.release()
   }
 
-  /** Starts using the journal. Appends go to their segments until it is ready. Resolves when the attempt has ended. */
+  /**
+   * Allows the journal, and calls `prepare` the first time. Appends go to their segments until it is ready. Resolves when the attempt has
+   * ended.
+   */
   enable(): Promise<void> {
     if (this.#isEnabled) return this.#preparation ?? Promise.resolve()
     this.#isEnabled = true
     return this.prepare()
   }
 
-  /** Creates the journal and its reserve if they are missing. Call periodically, because both need free space. Never rejects. */
+  /**
+   * After `enable`, creates the journal and its reserve if they are missing. Call periodically, because both need free space. Never
+   * rejects.
+   */
   prepare(): Promise<void> {
     const { failure, log } = this.#context
     const isReady = this.journal.isStarted && this.#reserve.isHeld
@@ -154,6 +160,7 @@ export class JournalManager {
     return header
   }
 
+  /** If the replay finds the disk full, this releases the reserve and tries once more. */
   async #recoverWithReserve(logDirectories: LogDirectories): Promise<JournalHeader | null> {
     for (let isRetry = false; ; isRetry = true) {
       try {

@@ -88,7 +88,7 @@ export function isInOtherPidNamespace({ process }: LockReader, { pidNamespace }:
 /** A frozen process counts as alive. If the liveness is `unknown`, only a probe can decide. */
 type Liveness = 'alive' | 'dead' | 'unknown'
 
-/** Whether the owner still runs. Its pid is either out of this process's sight, in use, or not in use. */
+/** Whether the owner still runs. There are three cases: its pid is in another namespace, is not in use, or is in use. */
 export function ownerLiveness(reader: LockReader, directory: string, owner: LockOwner): Liveness {
   if (isInOtherPidNamespace(reader, owner)) return livenessByHold(reader, directory, owner)
   if (!reader.process.isRunning(owner)) return livenessOfUnusedPid(reader, directory, owner)

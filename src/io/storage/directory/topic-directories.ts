@@ -1,6 +1,6 @@
 // Creates, lists and deletes the directories topics/<topic id>/<partition>. Beside them lie deleted logs that await their removal, logs
-// that were set aside for the operator, and saved tails (records that a follower copied before it truncated them). Entries with other names
-// are never touched.
+// that were set aside for the operator, and saved tails (records that a follower copied before it truncated them). Apart from half-written
+// tails, entries with other names are never touched.
 // TopicDirectories has the single operations, LogCreator orders them to create logs, and `findStrayCopy` searches for leftover records.
 
 import { assert } from '../../../base/assert.ts'
@@ -71,7 +71,10 @@ export class TopicDirectories {
     return joinPath(this.#topicPath(topicId), String(partition))
   }
 
-  /** Finds the logs, the saved tails and the logs that were set aside. Returns the deleted logs that await their removal. */
+  /**
+   * Finds the logs, the saved tails and the logs that were set aside, and removes half-written tails and empty topic directories. Returns
+   * the deleted logs that await their removal.
+   */
   async scan(): Promise<readonly DeletedPartition[]> {
     const { fileSystem, log } = this.#context
     const path = this.#path

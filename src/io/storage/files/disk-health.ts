@@ -78,9 +78,9 @@ export const DISK_SPACE_SETTINGS_DEFAULT: DiskSpaceSettings = {
 }
 
 /**
- * The *reserve* is the free space that ordinary appends must leave. These kinds of writes may use a part of it, because queues (share
- * groups) need them to drain a full disk. Each value is the share of the reserve that must stay free. Dead letters and the results of jobs
- * (`job-outcomes`) stop first, so that they cannot crowd out the acknowledgements that a coordinator stores.
+ * The *reserve* is the free space that ordinary appends must leave (`#minFreeBytesForWrites`). These kinds of writes may use a part of it,
+ * because queues (share groups) need them to drain a full disk. Each value is the share of the reserve that must stay free. Dead letters
+ * and the results of jobs (`job-outcomes`) stop first, so that they cannot crowd out the acknowledgements that a coordinator stores.
  */
 const RESERVE_KEPT_FREE = { 'job-outcomes': 1 / 2, coordinator: 1 / 4 } as const
 
@@ -121,6 +121,13 @@ interface DiskSpaceMonitorOptions {
   readonly onFull?: () => void
 }
 
+/**
+ * A check finds the first level that applies. To leave a level takes some extra free space (HYSTERESIS_FRACTIONS).
+ * - `full` rejects writes, except those of a ReserveUser. A write has recently found no space, or the free space is less than the reserve
+ *   plus the largest refused append.
+ * - `high` only warns. The free space is below the warning threshold.
+ * - `low` is normal.
+ */
 type UsageLevel = 'low' | 'high' | 'full'
 
 /** On a large disk, warn when free space falls below this multiple of the reserve (the ratio of the default percentages). */

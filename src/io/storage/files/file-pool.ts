@@ -34,7 +34,7 @@ export class FilePool implements FsyncGuardedFileSystem {
     return file
   }
 
-  /** Closes the descriptors that have been idle since the previous call. */
+  /** Closes the descriptors of synced files that have been idle since before the previous call. */
   async closeUnused(): Promise<void> {
     let closed = 0
     for (const file of this.#idleFiles) {
@@ -73,9 +73,7 @@ export class FilePool implements FsyncGuardedFileSystem {
     this.#idleFiles.delete(file)
   }
 
-  /**
-   * Lets the pool close the file's descriptor. Returns how often `closeUnused` has run, by which a later run sees how long it was idle.
-   */
+  /** Lets the pool close the file's descriptor. Returns the value for its `closeUnusedCountWhenIdle`. */
   markIdle(file: PooledFile): number {
     this.#idleFiles.add(file)
     this.#descriptorWaiters.shift()?.resolve()

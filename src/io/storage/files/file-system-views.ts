@@ -110,6 +110,7 @@ export class OverlayFileSystem implements FileSystem {
     this.#entries.set(directory, (this.#entries.get(directory) ?? new Map()).set(baseNameOf(path), entry))
   }
 
+  /** The overlay's entry for a file. The first use of a real file creates it, without any changed page. */
   async #file(path: string): Promise<OverlayFile> {
     if (this.#get(path) === undefined) {
       const handle = await this.#base.open(path, 'read')

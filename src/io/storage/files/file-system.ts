@@ -150,6 +150,7 @@ export function isOperatorFixable(thrown: unknown): boolean {
   return isTransientFailure(thrown) || code === 'EACCES' || code === 'EPERM' || code === 'EBUSY'
 }
 
+/** Wraps an error that has a `code` as STORAGE_ERROR. Returns a VltavaError or anything else as it is. */
 export function storageError(thrown: unknown): unknown {
   if (thrown instanceof VltavaError || fileErrorCodeOf(thrown) === undefined) return thrown
   const message = isError(thrown) ? thrown.message : String(thrown)

@@ -596,6 +596,7 @@ export class MemoryFile {
   /** Counts changes, so that overlapping syncs that complete out of order never restore older bytes. */
   #changeCount = 0
   #durableChangeCount = 0
+  /** By sector. A *version* is the value of `#changeCount` at a change: here the last one, and in the next map the last durable one. */
   readonly #dirtySectorVersions = new Map<number, number>()
   readonly #durableSectorVersions = new Map<number, number>()
   /** Injected bit flips by position: the byte as written, and as it reads now. */

@@ -252,7 +252,7 @@ interface EndedTransaction extends AbortedTransaction {
 class TransactionCheck {
   readonly #context: VerifyContext & { readonly directory: string }
   #index: AbortedIndexSnapshot = { files: [], recent: [], startOffset: 0 }
-  /** The stored index must be right for the markers below this offset. A start replays the later ones. */
+  /** The stored index must be right for the markers below this offset. A start replays the later ones. At 0, nothing is compared. */
   #indexEndOffset: Offset = 0
   /** The transactions that ended in the current segment. */
   readonly #ended: EndedTransaction[] = []
@@ -305,6 +305,7 @@ class TransactionCheck {
   async finishSegment(): Promise<void> {
     const ended = this.#ended.splice(0)
     if (ended.length === 0) return
+    // Both lists are in offset order. Each index file gets the transactions that ended below its end, and `recent` gets the rest.
     let next = 0
     for (const file of this.#index.files) {
       const first = next

@@ -117,6 +117,7 @@ class SegmentCheck {
     }
   }
 
+  /** Describes what is wrong with the bytes at this place; null for a valid batch. */
   #validateBatch(found: CrcCheckedBatch | InvalidBytes): string | null {
     if (found.kind === 'garbage') return found.reason
     const offset = this.#followsInvalidBytes ? found.baseOffset : this.#scannedUpTo.offset

@@ -329,12 +329,14 @@ export class JournalFile {
 
   /**
    * Durably overwrites freed sectors with zeros, which a scan treats as never written. Calls must not overlap.
-   * @param nextSequence returns the sequence number of the next round. Slots that earlier rounds have reused are left out.
+   * @param nextSequence returns the sequence number of the next round. Slots that the rounds before it have reused are left out.
    */
   async wipe(sequence: number, endSequence: number, nextSequence: () => number): Promise<void> {
     const { ringSectors } = this
     // The first sector from `from` on whose slot no later round has reused. Appends go on, so this can rise during every await.
     const firstUnused = (from: number): number => Math.max(from, nextSequence() - ringSectors)
+    // Each chunk is read first, and is written only if it is not all zeros. Meanwhile `#wipe` holds back a round that would reuse its
+    // slots.
     for (let start = firstUnused(sequence), end = start; start < endSequence; start = firstUnused(end)) {
       const ringEnd = start + ringSectors - (start % ringSectors)
       end = Math.min(endSequence, start + WIPE_CHUNK_SECTORS, ringEnd)

@@ -136,6 +136,7 @@ async function* readRounds(
 ): AsyncGenerator<ScannedRound> {
   const { ringSectors, startSequence } = header
   let lastRoundEnd = startSequence
+  // The payloads of the round being read; null outside a round, and after a bad sector until the next round's first one.
   let parts: Uint8Array[] | null = null
   const markGap = (state: 'stale' | 'corrupt'): void => {
     if (gaps.at(-1)?.sequence !== lastRoundEnd)
@@ -236,7 +237,7 @@ class LogReplay {
   readonly #directory: string
   readonly #pendingRuns: Run[] = []
   #segment: FileHandle | null = null
-  /** -1 if the log has no segment. */
+  /** null until the directory is listed; -1 if the log has no segment. */
   #lastSegmentBaseOffset: Offset | null = null
 
   constructor(fileSystem: FileSystem, directory: string) {

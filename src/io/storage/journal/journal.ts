@@ -118,7 +118,7 @@ export class Journal {
   #overflowAppends = 0
   #active: { readonly file: JournalFile; readonly writer: JournalWriter } | null = null
   #startSequence = 0
-  /** No sector below this one is left in the file. It starts at 0, because a crash wipes nothing. */
+  /** The sectors below this one have been wiped or overwritten. It starts at 0, because a crash wipes nothing. */
   #wipedSequence = 0
   #checkpointTimer: Timer | null = null
   #isCheckpointDue = false
@@ -170,7 +170,8 @@ export class Journal {
   }
 
   /**
-   * Whether the journal takes an append now. If not, the log writes it to its segment.
+   * Whether the journal takes an append now. If not, the log writes it to its segment. With `isAckedOnWrite`, the call also keeps the next
+   * rounds from being written through.
    * @param bufferGrowthBytes by how much the log's write buffer would grow.
    * @param isAckedOnWrite whether a producer waits for the write and must not wait for an fsync.
    */
@@ -300,6 +301,9 @@ export class Journal {
     })
   }
 
+  /**
+   * Records `work` as the maintenance in progress, and returns it. A transient failure sets the retry timer; any other fails the directory.
+   */
   #maintain(work: Promise<void>): Promise<void> {
     const { failure, log } = this.#context
     this.#maintenance = work
@@ -451,6 +455,7 @@ class JournalWriter {
 
   /** Requests an fsync of all entries added so far. */
   requestSync(): void {
+    // The size of the queued round is not final, but a round is synced as a whole, so its first sector stands for it.
     this.#requestedSyncSequence = this.#nextSequence + (this.#queuedRound === null ? 0 : 1)
     if (this.#queuedRound === null) this.#startSyncLoop()
   }

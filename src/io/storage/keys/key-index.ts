@@ -41,7 +41,7 @@ interface KeyIndexOptions {
   readonly log: PartitionLog
   readonly context: RunContext
   readonly events: Log
-  /** Called when the index has grown, or has fallen behind the log. */
+  /** Called when the log or the index has changed. KeyIndexes (key-indexes.ts) then wakes its tasks if there is work. */
   readonly onChange: () => void
   /** Called when a lookup is refused because the index is behind. Its caller will try again. */
   readonly onLookupRefused: () => void
@@ -58,7 +58,10 @@ export class KeyIndex implements AppendListener {
   tailLogBytes = 0
   /** The log below this offset existed when the index was created, and was not truncated since. Only runs below it can be loaded. */
   unchangedBelow: Offset
-  /** No record from this offset on is erased. That is true even while the index is behind. */
+  /**
+   * No record from this offset on is erased: it starts at the log end, and moves to each appended marker. That is true even while the index
+   * is behind.
+   */
   unerasedFrom: Offset
   /** The last marker that this broker has agreed to delete as the leader, or -1. Its records are gone too, but a client may hold one. */
   deletedErasure: Offset = -1
@@ -71,7 +74,7 @@ export class KeyIndex implements AppendListener {
   #revision = 0
   /** Appends that the tail has missed, until they can be read from the log. */
   #queued: Append[] = []
-  /** False while the index is being loaded or rebuilt. */
+  /** False from a load or a restart of the tail until an append finds the index current. */
   #hasKeptUp: boolean
   /** The offset of the log's last erasure marker, or -1 if it has none; null until `findLastErasure` has looked, or a marker is appended. */
   #lastErasure: Offset | null = null
@@ -238,7 +241,8 @@ export class KeyIndex implements AppendListener {
   }
 
   /**
-   * The newest entry of the hash in the range. The caller must check that `revision` has not changed when it uses the result.
+   * The newest entry of the hash in the range. After an unreadable run it starts again, with the runs that the index has by then. The
+   * caller must check that `revision` has not changed when it uses the result.
    * @throws VltavaError KEY_INDEX_LOADING, STORAGE_ERROR
    */
   async latest(hash: KeyHash, range: OffsetRange): Promise<KeyEntry | null> {

@@ -1,10 +1,10 @@
 // The key indexes of a broker, and the background tasks that serve them all. An index keeps its newest entries in memory (its tail), and
 // the older ones in sorted files (runs). Five tasks read logs into tails, write tails as runs, merge small runs, rewrite large runs, and
-// load the Bloom filters of runs.
+// load the Bloom filters of runs. Each task is a `#loop` over all indexes, in which `#nextStep` chooses the work and `#runStep` does it.
 //
 // Each task does only one or two steps at a time, which bounds the memory and the threads in use however many partitions there are. Large
 // rewrites have their own task, so that small runs do not pile up meanwhile. An index is *awaited* while a lookup waits for it to catch up,
-// and awaited indexes are served first.
+// and the tasks that read and write serve awaited indexes first.
 //
 // A truncation can come at any `await`, so each step checks that its result still belongs to the index, whose `revision` rises whenever it
 // withdraws entries. *Queued* appends are those that the log has accepted, but not written yet.
@@ -137,7 +137,7 @@ export class KeyIndexes {
       onChange: () => {
         if (!index.isCurrent || this.#isTailDue(index)) this.#wake()
       },
-      onLookupRefused: () => this.#prefer(index),
+      onLookupRefused: () => this.#markAwaited(index),
       onRunsDropped: (runs) => {
         // The next start removes a file that is left behind.
         for (const run of runs) track(hosted, run.remove()).catch(() => {})
@@ -183,7 +183,7 @@ export class KeyIndexes {
     const hosted = this.#hosted.get(index)
     const waitMs = deadlineMs - clock.monotonicMs()
     if (hosted === undefined || waitMs <= 0) throw index.loadingError()
-    this.#prefer(index)
+    this.#markAwaited(index)
     await hosted.steps.waitUntilReached(hosted.stepCount + 1, waitMs)
   }
 
@@ -200,7 +200,7 @@ export class KeyIndexes {
     }
   }
 
-  #prefer(index: KeyIndex): void {
+  #markAwaited(index: KeyIndex): void {
     const hosted = this.#hosted.get(index)
     if (hosted !== undefined) this.#awaited.set(hosted, index.log.endOffsetWithQueued)
   }
@@ -213,7 +213,7 @@ export class KeyIndexes {
     const awaitedStepsMax = name === 'key-index-read' || name === 'key-index-write' ? AWAITED_STEPS_MAX : 0
     return this.#options.tasks.whenWoken({ name, onError: 'fatal' }, async () => {
       // A wake comes from within an append or a truncation, which must end first.
-      await this.#pause()
+      await this.#yieldToIo()
       const due = [...this.#hosted.values()].filter((hosted) => this.#dueStep(hosted, name) !== null)
       await forEachConcurrently(due, concurrency, async (hosted) => {
         for (let i = 0; i < awaitedStepsMax; i++) {
@@ -275,6 +275,10 @@ export class KeyIndexes {
     }
   }
 
+  /**
+   * An unreadable run goes to the index, which drops it if it still has it. Any other error delays the task, unless the revision has
+   * changed.
+   */
   async #runStep(hosted: HostedIndex, name: TaskName, step: Step): Promise<void> {
     const { index } = hosted
     const { revision } = index
@@ -292,7 +296,7 @@ export class KeyIndexes {
     hosted.steps.advanceTo(++hosted.stepCount)
     this.#wake()
     // Reads from the tail cache would otherwise never yield.
-    if (name === 'key-index-read') await this.#pause()
+    if (name === 'key-index-read') await this.#yieldToIo()
   }
 
   #onFailure(hosted: HostedIndex, name: TaskName, error: unknown): void {
@@ -354,7 +358,7 @@ export class KeyIndexes {
     const firstBusy = committed.findIndex((run) => busyRuns.has(run))
     const runs = firstBusy < 0 ? committed : committed.slice(0, firstBusy)
     const compacted = planReindex(runs, log.compaction.level.cleanedBelow)
-    const pace = { entriesMax: this.budget.runEntries, pause: () => this.#pause() }
+    const pace = { entriesMax: this.budget.runEntries, pause: () => this.#yieldToIo() }
     if (compacted.length > 0 && index.isCurrent)
       return withBusyRuns(hosted, compacted, () => reindex(index, compacted, pace))
     const deleted = runs
@@ -364,7 +368,7 @@ export class KeyIndexes {
     return withBusyRuns(hosted, inputs, () => merge(index, inputs))
   }
 
-  #pause(): Promise<void> {
+  #yieldToIo(): Promise<void> {
     return new Promise((resolve) => this.#options.environment.clock.afterPendingIo(resolve))
   }
 }

@@ -259,7 +259,7 @@ export function mergeRuns(
   )
 }
 
-/** Stops when the output is full, or returns the input whose buffer is used up. */
+/** Merges the buffered entries. Returns the input whose buffer is used up, or null if the output has filled first. */
 function mergeBuffered(inputs: readonly RunInput[], output: RunOutput, startOffset: Offset): RunInput | null {
   while (!output.isFull) {
     let lowest = inputs[0]!
@@ -324,6 +324,7 @@ function nextEntryAt(at: number): number {
   return isLastInBlock ? (at | (BLOCK_WORDS - 1)) + 1 : at + ENTRY_WORDS
 }
 
+/** A cursor over the entries of one run, for a merge. `words` buffers some of its blocks, and `at` is the current entry in them. */
 class RunInput {
   readonly words: Int32Array
   at = 0
@@ -362,6 +363,7 @@ class RunInput {
   }
 }
 
+/** Collects sorted entries into blocks. Call `write` whenever it `isFull`, and `finish` for the rest and the header. */
 class RunOutput {
   readonly #handle: FileHandle
   readonly #checksums: BlockChecksums

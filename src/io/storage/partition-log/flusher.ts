@@ -3,7 +3,8 @@
 //
 // A record reaches the disk in one of two ways. A journaled record is durable once the journal is fsynced, and is written back to its
 // segment later. A record that bypasses the journal is durable once its segment is fsynced. Below the flushed offset, all records are
-// durable in one of the two places. Below the recovery point, all are durable in the segments.
+// durable in one of the two places. Below the recovery point, all are durable in the segments. A rise of the flushed offset is reported to
+// `observer.onFlushed`, which broker/partition/local-logs.ts wires for a partition.
 import { type Deferred, deferred } from '../../../base/async/promises.ts'
 import type { Timer } from '../../../base/clock.ts'
 import type { Offset } from '../../../model/ids.ts'
@@ -29,7 +30,7 @@ export class Flusher {
   /** The range that holds all records which bypassed the journal and are not fsynced; its start is Infinity without any. */
   #bypassedStartOffset: Offset = Number.POSITIVE_INFINITY
   #bypassedEndOffset: Offset = 0
-  /** An fsync was requested after the last one started. */
+  /** An fsync of the segment was requested after the last one started. */
   #isFlushRequested = false
   #isPaused = false
   #isFlushLoopRunning = false
@@ -166,7 +167,7 @@ export class Flusher {
     this.#resolveWaiters(Number.POSITIVE_INFINITY)
   }
 
-  /** Stops for good. What is not fsynced by now belongs to a deleted log, so a checkpoint must not wait for it. */
+  /** Stops for good. What is not fsynced by now belongs to a deleted log or a failed directory, so a checkpoint must not wait for it. */
   async close(): Promise<void> {
     await this.pause()
     this.#writtenOffset = this.#recoveryPoint

@@ -9,6 +9,8 @@
 //
 // An *erasure* removes all records of a key that precede its *erasure marker*, a special tombstone. It is the same rewrite with another
 // filter, and also runs on logs that are not compacted (ADR 100). A plain "marker" is the control batch that ends a transaction.
+//
+// `run` compacts, `erase` applies erasure markers, and `remove` drops records that the caller selects. Only one of them runs at a time.
 import { AbortedBatches } from '../../../core/log/aborted-transactions.ts'
 import {
   type CleanableSegment,
@@ -102,6 +104,10 @@ interface SealedSegment extends CleanableSegment {
 }
 
 interface LogCompactionPlan extends CompactionPlan<SealedSegment> {
+  /**
+   * For the option of that name: Infinity if the dirty records make a compaction due, what `planRemoval` chooses if only the removal of
+   * tombstones and markers does, and 0 if none is due.
+   */
   readonly dirtyEndOffset: Offset
   /** Tombstones and markers below this offset have expired, and no replica needs them. */
   readonly removableBelow: Offset
@@ -398,6 +404,7 @@ export class LogCompaction {
     })
   }
 
+  /** Resolves to null if another run is in progress, or if this one fails because it was stopped or its segments have changed. */
   async #runAlone<T>(run: RewriteOptions, work: () => Promise<T | null>): Promise<T | null> {
     if (this.#isRunning) return null
     this.#isRunning = true

@@ -138,7 +138,10 @@ export class LogCorruptionTracker {
     if (corrupt !== undefined) throw corruptRangeError(corrupt)
   }
 
-  /** Verifies all that is written of a segment, and updates its corrupt ranges. Returns whether the segment is corrupt. */
+  /**
+   * Verifies all that is written of a segment, and updates its corrupt ranges. Returns whether the segment is corrupt above the log start.
+   * The result is also false if the log has changed or closed meanwhile, so that nothing was recorded.
+   */
   verifySegment(segment: LogSegment): Promise<boolean> {
     let check = this.#runningVerifications.get(segment)
     if (check === undefined) {
@@ -223,6 +226,7 @@ export class LogCorruptionTracker {
     this.#setRanges([...before.filter((range) => !known.includes(range)), ...updated])
     const added = updated.filter((range) => !known.includes(range))
     for (const range of added) if (this.#isAboveLogStart(range)) this.#logCorruption(range)
+    // Log a vanished range as repaired, unless it has only changed its bounds.
     for (const range of before.filter((other) => this.#isAboveLogStart(other))) {
       const isGone = range.segmentBaseOffset === segment.baseOffset && !this.#ranges.includes(range)
       const startsInAdded = added.some(

@@ -126,6 +126,10 @@ class LogLoader {
     }
   }
 
+  /**
+   * Recovers the active segment, and then fits the leader epochs, the compaction state and the corrupt ranges to the end that it has found.
+   * The producers stay empty until `replayState`.
+   */
   async #recover(
     segments: LocalLog,
     compactionState: CompactionState,
@@ -401,6 +405,7 @@ async function replayState(log: PartitionLog): Promise<void> {
   const replayStart =
     (await producers.load(logStartOffset)) ?? (transactionsFlag.isSet ? logStartOffset : null)
   let offset = replayStart ?? Math.max(logStartOffset, await findReplayStart(segments))
+  // Where the batches begin that the replay has not seen, because they are too old or corrupt; null while it has seen all.
   let firstSkippedOffset = replayStart === null && offset > logStartOffset ? logStartOffset : null
   if (transactionsFlag.isSet || state.transactions !== null) reconcileTransactions(log, offset)
   while (offset < endOffset) {

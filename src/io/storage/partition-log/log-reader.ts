@@ -2,6 +2,9 @@
 // truncation, deletion or compaction changed the files meanwhile.
 //
 // A tiered log has a *gap* if some offsets are neither in the object store nor in the local segments. Reading them is an error.
+//
+// A read goes through `#readFiles` (retries after such changes), `#readSegment` (retries after new corruption) and `#readOnce`. A large one
+// may find its batches in the ReadAhead.
 
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset, TopicPartition } from '../../../model/ids.ts'

@@ -1,6 +1,6 @@
-// Replaces corrupt batches by valid ones from another replica. If they have the same size, as after any bit flip, they are
-// written in place: a crash midway leaves the range corrupt, as it was before. Otherwise the segment is sealed and copied with
-// the valid batches to a new file, which is renamed over the old one.
+// Replaces corrupt batches by valid ones from another replica. If they have the same size, as after any bit flip, and are not too large,
+// they are written in place: a crash midway leaves the range corrupt, as it was before. Otherwise the segment is sealed and copied with the
+// valid batches to a new file, which is renamed over the old one.
 import { AssertionError } from '../../../base/assert.ts'
 import { type CompactionLevel, repairConflict } from '../../../core/log/compaction.ts'
 import { HEADER_BYTES, isEmptyBatch } from '../../../formats/record/batch-format.ts'
@@ -131,7 +131,7 @@ export class LogRepair {
     return { parts, position: range.endPosition - sizeBytes }
   }
 
-  /** @returns false if the replacement batches have another size, or need too much memory. */
+  /** @returns false if the replacement batches have another size or need too much memory, or if the range has no bytes to overwrite. */
   async #repairInPlace(plan: RepairPlan): Promise<boolean> {
     const { segments } = this.#context
     const { range } = plan

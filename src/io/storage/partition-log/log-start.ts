@@ -54,6 +54,10 @@ export class LogStartMover {
     if (startOffset > segments.startOffset) await this.#advanceTo(startOffset)
   }
 
+  /**
+   * Deletes the segments below the offset, and rolls the active one so that it can go too. A start inside a segment goes into the
+   * checkpoint.
+   */
   async #advanceTo(startOffset: Offset): Promise<void> {
     const { segments, logStart } = this.#context
     const before = segments.startOffset

@@ -261,6 +261,7 @@ export class LogTransactions implements TransactionUpkeep {
     return found
   }
 
+  /** Finds the entries of a lost index file again, in the batches of its range. */
   async #scanIndexFile(file: AbortedIndexFile): Promise<AbortedTransaction[]> {
     const { segments } = this.#context
     const { generation } = segments
@@ -283,6 +284,10 @@ export class LogTransactions implements TransactionUpkeep {
     return entries
   }
 
+  /**
+   * Scans up to the log end while appends go on, and the rest between two writes. It does not start while a corrupt range lies ahead. After
+   * a failure, the rebuild stays pending.
+   */
   async #rebuild(state: TransactionState, pending: PendingRebuild): Promise<void> {
     const { segments, producers, observer, log } = this.#context
     const { generation, firstReadableOffset } = segments

@@ -111,7 +111,7 @@ export class LogTruncation {
     }
   }
 
-  /** Runs a truncation with writes and fsyncs paused. */
+  /** Does step 1, and then runs the truncation with writes and fsyncs paused. */
   async #runWithWritesPaused(truncate: () => Promise<void>): Promise<void> {
     const { failure } = this.#context
     assert(!this.isRunning, 'a truncation during another')
@@ -134,7 +134,7 @@ export class LogTruncation {
     }
   }
 
-  /** @param boundary the start of the batch that contains the requested `offset`. */
+  /** Steps 2 to 4. `boundary` is the start of the batch that contains the requested `offset`. */
   async #truncateAt(boundary: OffsetPosition, offset: Offset): Promise<void> {
     const { segments, producers } = this.#context
     const lastKept = segments.floor(offset)!
@@ -150,6 +150,7 @@ export class LogTruncation {
     await producers.saveIfDue()
   }
 
+  /** Steps 2 to 6 for the whole log, which then is one empty segment at `endOffset`. */
   async #emptyLog(endOffset: Offset, keepsStart = false): Promise<void> {
     const { segments, epochs, producers, compactionState, tailCache, failure } = this.#context
     await this.#lowerRecoveryPoint(0)

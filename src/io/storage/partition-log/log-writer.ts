@@ -2,8 +2,8 @@
 //
 // - A small append goes to the journal, which makes it durable, and to the segment's write buffer in memory; synchronously if nothing is
 //   queued. It is never rolled back. The buffer is *written back* to the segment file later.
-// - Others *bypass* the journal. They are queued for the active segment: one writev at a time for everything queued, while an fsync of
-//   earlier writes may still be running. A failed write is rolled back.
+// - Others are queued, and written in groups. A group that the journal accepts by then still goes there. Any other *bypasses* the journal:
+//   it is one writev to the active segment, while an fsync of earlier writes may still be running. A failed write is rolled back.
 //
 // A batch becomes readable after its write has returned. The exception is a journaled batch of a leader that will wait for its flush:
 // followers can fetch it at once, so their fsyncs overlap the leader's.
@@ -222,7 +222,9 @@ export class LogWriter implements JournaledLog {
     }
   }
 
-  /** New leader epochs are made durable before their batches are written (KIP-101). */
+  /**
+   * Writes one group to the journal or the segment. First it makes durable what the batches depend on, such as new leader epochs (KIP-101).
+   */
   async #writeCoalescedAppends(group: CoalescedAppends): Promise<void> {
     const { failure, epochs, arrivals, diskSpace, segments, producers } = this.#context
     const { transactionsFlag } = producers
@@ -280,6 +282,7 @@ export class LogWriter implements JournaledLog {
   #makeReadable(endOffset: Offset): void {
     if (endOffset <= this.#endOffset) return
     this.#endOffset = endOffset
+    // The listener is only the key index. The observer leads on, through broker/partition/local-logs.ts, to `Partition.logEndMoved`.
     this.listener?.onReadable(endOffset)
     this.#context.observer.onLogEndAdvanced?.(endOffset)
   }

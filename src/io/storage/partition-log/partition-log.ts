@@ -7,11 +7,13 @@
 //      Both refuse the append if the directory has failed, or the queue or the disk is full.
 //   2. `LogWriter.append` (log-writer.ts) first makes a new leader epoch or segment durable, if the batches need one. Then it sends
 //      a. a small append to `Journal.append` (journal.ts), which writes and fsyncs the appends of all logs together, or
-//      b. a large one to `LocalLog.write` (local-log.ts), which writes it to the active segment.
+//      b. a large one, or one that the journal refuses, to `LocalLog.write` (local-log.ts), which writes it to the active segment.
 //      Either way it passes the batches to the segment's indexes, the producers and the tail cache, and makes them readable.
 //   3. Flusher (flusher.ts) fsyncs the segment or learns of the journal's fsync, and reports the flushed offset to the LogObserver.
 //
 // The way of a read: `read` takes the latest batches from the tail cache (tail-cache.ts), and older ones from LogReader (log-reader.ts).
+//
+// For a partition, broker/partition/local-logs.ts provides the LogObserver.
 
 import { AssertionError, assert } from '../../../base/assert.ts'
 import type { EpochEntry, ReadonlyEpochHistory } from '../../../core/log/epoch-history.ts'

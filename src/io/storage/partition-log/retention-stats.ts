@@ -1,5 +1,5 @@
-// Provides the sizes and timestamps of a log's segments for retention. An intact sealed segment is opened at most once for this, and
-// only if retention needs it, so a long log is not opened as a whole.
+// Provides the sizes and timestamps of a log's segments for retention. They are cached, so an intact sealed segment is opened at most once
+// for them, and only if retention needs it. `bytesFrom` also opens the segment that has its offset.
 import type { Clock } from '../../../base/clock.ts'
 import type { SegmentRetentionInfo } from '../../../core/log/retention.ts'
 import { HEADER_BYTES } from '../../../formats/record/batch-format.ts'

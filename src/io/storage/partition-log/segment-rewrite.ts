@@ -91,6 +91,7 @@ export async function scanSegment(
   let start: BatchScanPosition = { position: 0, offset: segment.baseOffset, leaderEpoch: -1 }
   let maxBytes = FIRST_CHUNK_BYTES
   let aborted: AbortedRange = { fromOffset: 0, endOffset: 0, batches: new AbortedBatches() }
+  // Each round scans one chunk and then pauses. The scan is done at the end of the file, or when `visit` returns false.
   for (let isDone = false; !isDone; maxBytes = Math.min(CHUNK_BYTES, 2 * maxBytes)) {
     scan.throwIfAborted(segment)
     // A chunk ends early at a transactional batch that `aborted` does not cover. The next chunk starts there, once more is loaded.

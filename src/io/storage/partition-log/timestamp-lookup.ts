@@ -38,7 +38,7 @@ interface SegmentSearch extends BoundedTimestampSearch {
 
 interface Outcome {
   readonly found: TimestampAndOffset | null
-  /** No record that the search has passed has a later timestamp. */
+  /** No record that the search has passed has a later timestamp. It becomes the bound of a segment without a match. */
   readonly passedMaxMs: number
 }
 

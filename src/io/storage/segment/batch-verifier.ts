@@ -92,6 +92,7 @@ export async function verifyBatches(options: VerifyOptions): Promise<VerifyResul
   return { corruptions, end: start }
 }
 
+/** Where the verification resumes; null if no valid batch follows. It does not search by checksum, as segment-recovery.ts does. */
 async function findPositionAfterCorruption(
   options: VerifyOptions,
   corruption: BatchScanPosition,

@@ -83,8 +83,8 @@ export class LocalLog {
   }
 
   /**
-   * Increases when records are removed or moved to another file. A read that overlaps such a change may have seen inconsistent files, so it
-   * must retry or discard its result.
+   * Increases when segments are truncated, deleted, prepended, or replaced by a compaction. A read that overlaps such a change may have
+   * seen inconsistent files, so it must retry or discard its result. `reloadRepaired` does not raise it, but waits for the reads in flight.
    */
   get generation(): number {
     return this.#generation

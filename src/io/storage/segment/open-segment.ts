@@ -211,7 +211,10 @@ export class OpenSegment implements SegmentView, ReadableFile {
     return this.#indexFilesEndOffset > endOffset
   }
 
-  /** Drops the entries at or beyond `offset`. Returns the last remaining one, from which the caller must re-index the batches. */
+  /**
+   * Drops the entries at or beyond `offset`, and sometimes earlier ones. Returns the last remaining one, from which the caller must
+   * re-index the batches.
+   */
   truncateIndexes(offset: Offset): OffsetPosition {
     assert(
       !this.#areIndexesDownsampled,

@@ -75,6 +75,7 @@ export async function recoverSegment(options: RecoveryOptions): Promise<Recovere
   if (corruptions.length > 0 && !toleratesCorruption)
     throw new CorruptLogError(open.files.log, corruptions[0]!, corruptions[0]!.reason)
   if (corruptions.length > 0) open.markTimestampsUnknownFrom(corruptions[0]!.offset)
+  // The flushed part is corrupt up to the end of the file, so the file stays as it is.
   if (flushed.end === null || verified === null) {
     return { endOffset: recoveryPoint, recoveryTruncation: null, corruptions, isCorruptToEndOfFile: true }
   }
@@ -99,8 +100,9 @@ export async function recoverSegment(options: RecoveryOptions): Promise<Recovere
 }
 
 /**
- * Indexes the batches from the last index entry to the recovery point. Reports corruption only if their headers are inconsistent. The
- * result's `end` is null if the corruption reaches the end of the file.
+ * Indexes the batches from the last index entry to the recovery point. If that scan fails at the entry, it starts again without the index.
+ * If the headers are still inconsistent, it verifies the batches, and only then reports corruption. The result's `end` is null if the
+ * corruption reaches the end of the file.
  */
 async function scanFlushedRange(options: RecoveryOptions, recoveryPoint: Offset): Promise<VerifyResult> {
   const { open } = options

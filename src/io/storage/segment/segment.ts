@@ -207,7 +207,10 @@ export class Segment implements LogSegment, FileOwner {
     await removeIfPresent(fileSystem, this.files.log)
   }
 
-  /** Indexes the batches from `start` on, up to the first invalid header or until the segment is removed. */
+  /**
+   * Indexes the batches from `start` on, up to the first invalid header or until the segment is removed. If that is before `endOffset`, the
+   * timestamps from there on count as unknown.
+   */
   async indexBatches(open: OpenSegment, start: OffsetPosition, endOffset: Offset): Promise<void> {
     const { end } = await scanBatches({
       handle: open.handle,

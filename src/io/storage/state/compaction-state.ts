@@ -11,7 +11,7 @@
 // - `readsCompressed`: missing if release 0.1.0 wrote the file. That release skipped compressed batches, so its log counts as
 //   dirty; otherwise a tombstone could be removed while an older value survives in such a batch.
 //
-// A log that was never compacted, nor replicated from a compacted one, has no such file.
+// A log has no such file until one of these changes.
 //
 // A *marker* is the commit or abort of a transaction, unless it is called an erasure marker. That is a record which asks for the removal of
 // all older records of its key.
@@ -116,7 +116,10 @@ export class CompactionState {
     return this.#resetCount
   }
 
-  /** Replaces a corrupt file, and lowers the progress to the log end. Call it after recovery, when the log end offset is known. */
+  /**
+   * Replaces a corrupt file. Otherwise it lowers `cleanedBelow` and the erasures' progress to the log end. Call it after recovery, when the
+   * log end offset is known.
+   */
   async rewriteIfCorrupt(logEndOffset: Offset): Promise<void> {
     if (this.#isCorrupt) await this.#write({ ...NEVER_COMPACTED, compactedBelow: logEndOffset })
     // A crash while the log was being emptied leaves this file behind. The records that are fetched again are dirty.
@@ -125,7 +128,7 @@ export class CompactionState {
     this.#isCorrupt = false
   }
 
-  /** Writes the file only if an offset changes. `compactedBelow` never decreases. */
+  /** Writes the file only if an offset changes. It never lowers `compactedBelow`; `limitTo` and `reset` do. */
   async update(
     offsets: Partial<Pick<CompactionProgress, 'compactedBelow' | keyof CompactionLevel>>,
   ): Promise<void> {

@@ -83,8 +83,11 @@ export class LogProducers {
   }
 
   /**
-   * Restores the snapshot, and undoes any batches in it that the log has lost. Returns the offset where the replay starts, or null if there
-   * is no snapshot file.
+   * Restores the snapshot, and undoes any batches in it that the log has lost. Returns where the replay starts:
+   * - the end of the snapshot, as far as the log confirms it;
+   * - `startOffset` if the snapshot is unusable;
+   * - the log end for the metadata log, which needs no replay;
+   * - null if there is no snapshot file, so that the caller chooses.
    */
   async load(startOffset: Offset): Promise<Offset | null> {
     const { file, segments } = this.#options
@@ -191,13 +194,16 @@ export class LogProducers {
 
   /**
    * Saves a snapshot that covers the batches below `startOffset`, which cannot be replayed once deleted. Await this before the
-   * log start offset advances. Works on a full disk.
+   * log start offset advances. If the save fails, as on a full disk, it removes the old snapshot instead.
    */
   async beforeLogStartAdvance(startOffset: Offset): Promise<void> {
     if ((await this.saveSnapshotUpTo(startOffset)) < startOffset) await this.#removeSnapshotFile()
   }
 
-  /** Returns the offset below which a restart needs no batches. It is less than `offset` if the snapshot could not be saved. */
+  /**
+   * Saves a snapshot if needed. Returns the offset below which a restart needs no batches. It is less than `offset` if the snapshot could
+   * not be saved.
+   */
   async saveSnapshotUpTo(offset: Offset): Promise<Offset> {
     if (this.#snapshotMissesBatchesBelow(offset) || this.#isSnapshotStale) this.#saveSnapshot()
     await this.#pendingSnapshotWrites

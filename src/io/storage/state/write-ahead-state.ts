@@ -93,7 +93,7 @@ export class LeaderEpochsFile {
     if (mustWrite || isSaved) this.#savedEpochs = this.#history.entries
   }
 
-  /** Applies the change to a copy and persists that first, so that memory never drops an epoch that is still in the file. */
+  /** Applies the change to a copy and persists that first, so that a failed write leaves memory as it was. */
   async #changeHistoryDurably(change: (history: EpochHistory) => boolean): Promise<void> {
     const copy = new EpochHistory(this.#history.entries)
     if (!change(copy)) return
