@@ -104,7 +104,10 @@ async function handleDeleteAcls({
   return { filterResults }
 }
 
-/** Batches ACL changes, as each request costs a Raft commit. Invalid entries fail alone; those translated to null are skipped. */
+/**
+ * Batches ACL changes, as each request costs a Raft commit, and returns one result for each entry. Invalid entries fail alone, and those
+ * translated to null succeed without being sent. If a batch fails, each of its entries gets the error.
+ */
 async function processInBatches<Entry, Native, Result>(
   entries: readonly Entry[],
   translate: (entry: Entry) => Native | null,
@@ -143,6 +146,7 @@ function toAcl({ principal, host, resourceName: name, ...codes }: AclCreation): 
       ACL_PATTERNS,
       codes.resourcePatternType,
       'pattern type',
+      // The pattern types also have MATCH before the stored ones; only a filter may use it.
       FIRST_SPECIFIC_ENUM_CODE + 1,
     ),
   }

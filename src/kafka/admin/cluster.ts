@@ -61,7 +61,7 @@ function handleDescribeCluster({
   const all = kafkaBrokers(broker, connection, { withFenced: request.includeFencedBrokers })
   const controllerId = reportedControllerId(broker, all)
   // Leave out the standbys, which copy every partition without being replicas. Tools count the listed brokers, place replicas on them, and
-  // query their log directories.
+  // query their log directories. A standby stays in the list only if it is the node reported as the controller.
   const brokers = all.filter(({ nodeId }) => nodeId === controllerId || !isStandbyNode(broker.image, nodeId))
   return {
     clusterId: broker.image.clusterId ?? '',

@@ -120,7 +120,10 @@ export function toKafkaConfigs(
   })
 }
 
-/** The topic's override, then the defaults under their broker names. */
+/**
+ * The topic's override, then the defaults that are set under broker names, then the built-in default. The last two are left out if no
+ * broker setting has a value for this config.
+ */
 export function topicSynonyms(
   { name, value, source, defaultValue }: NativeConfig,
   defaults: TopicDefaults,

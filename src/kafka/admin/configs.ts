@@ -134,11 +134,11 @@ async function handleAlterConfigs({
 }: KafkaCall<typeof alterConfigsApi>): Promise<ResponseOf<typeof alterConfigsApi>> {
   const forward = controllerForwarder(broker)
   const responses = await processEntries(resources, resourceIdentity, async (entry) => {
-    const resource = resourceKind(entry)
+    const resource = requireResource(entry)
     const changes = toNativeConfigChanges(resource, entry.configs)
     await checkDeadLetterConfig(broker, { resource, name: entry.resourceName, changes }, permissions)
-    // Reset every config that the request omits. A broker's defaults for topics are not among the alterable names, so add
-    // those that are set.
+    // Reset every config that the request omits. A broker's defaults for topics are not among the alterable names, so add those that are
+    // set. An empty resource name, and the node id null, stand for all brokers.
     const nodeId = entry.resourceName === '' ? null : Number(entry.resourceName)
     const brokerConfigs = resource === 'broker' ? broker.newestImage.brokerConfigs.get(nodeId) : undefined
     // A topic may still have the old default retention of seven days. That is not listed among its own configs, so a client that repeats
@@ -163,7 +163,7 @@ async function handleIncrementalAlterConfigs(
 ): Promise<ResponseOf<typeof incrementalAlterConfigsApi>> {
   const forward = controllerForwarder(broker)
   const responses = await processEntries(resources, resourceIdentity, async (entry) => {
-    const resource = resourceKind(entry)
+    const resource = requireResource(entry)
     const { resourceName: name, configs } = entry
     let changes: ConfigChange[]
     try {
@@ -216,7 +216,7 @@ function toConfigChange(
 }
 
 function currentConfigs(broker: BrokerNode, entry: NamedResource): KafkaConfig[] {
-  const resource = resourceKind(entry)
+  const resource = requireResource(entry)
   const { resourceName: name } = entry
   if (resource === 'group') return describeGroupConfigs(broker, name)
   // Use the latest metadata: a client may describe a new topic before this broker has created its logs.
@@ -273,7 +273,7 @@ function resourceOfType(resourceType: number): Resource | null {
   )
 }
 
-function resourceKind({ resourceType, resourceName }: NamedResource): Resource {
+function requireResource({ resourceType, resourceName }: NamedResource): Resource {
   const resource = resourceOfType(resourceType)
   if (resource === 'group' && resourceName === '')
     throw new VltavaError('INVALID_REQUEST', 'Name a group. The defaults for all groups are broker settings.')

@@ -37,7 +37,8 @@ export function toEntryResult(error: unknown): EntryResult {
 }
 
 /**
- * Processes entries concurrently and returns their results in order. Duplicate entries get a single error.
+ * Processes entries concurrently and returns their results in order. Duplicate entries get a single error, and none of them runs.
+ * The entries past KAFKA_ADMIN_ENTRIES_MAX do not run either: they keep the error with which every outcome starts.
  * @param identify the response fields that identify an entry
  * @param run returns the other response fields, or throws
  */

@@ -117,6 +117,7 @@ async function handleAlterReassignments({
 > {
   const outcomes = await processPartitions(topics, (entry) => {
     const partition = requirePartition(broker.newestImage, entry)
+    // As in Kafka, a null list of replicas cancels the partition's reassignment.
     const replicas = entry.replicas && withoutEchoedStandbys(broker.newestImage, partition, entry.replicas)
     if (replicas !== null) checkTargetReplicas(partition, replicas, allowReplicationFactorChange)
     return { move: { topic: entry.topic, partition: partition.partition, replicas } }

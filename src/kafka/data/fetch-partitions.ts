@@ -180,7 +180,10 @@ export class PartitionTranslator {
     return isStandbyNode(this.#broker.image, this.#broker.nodeId)
   }
 
-  /** The brokers in the client's rack from which it may read, for fetching from the closest replica (KIP-392). */
+  /**
+   * The nodes in the client's rack from which it may read (KIP-392). In a rack without a standby, they are the ISR members there. In a rack
+   * with one, only standbys count: such a standby serves the read itself, and the leader chooses at most one of them.
+   */
   #readSourcesInClientRack(
     partition: PartitionImage,
     position: TopicPartition & { readonly fetchOffset: Offset },
@@ -261,7 +264,10 @@ export class StandbyReads {
     this.#redirectedAtMs.set(connection, times.set(leader, this.#nowMs))
   }
 
-  /** On a standby: whether it still lacks records that were committed over replica.lag.time.max.ms ago. */
+  /**
+   * On a standby: whether it still lacks records that were committed over replica.lag.time.max.ms ago. The call also keeps the time: if the
+   * standby is behind and has no unreached target, the leader's high watermark becomes its next target.
+   */
   isLagging(partition: TopicPartition): boolean {
     const follower = this.#find(partition)?.follower ?? null
     if (follower === null) return false

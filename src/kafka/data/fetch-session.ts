@@ -5,7 +5,9 @@
 // - After records or an error, the broker's session waits for a new fetch offset. Kafka's reads from the same offset again.
 // - The broker's session reports each partition that a request lists. Kafka's reports it only if something has changed.
 //
-// A request visits only the partitions that it lists, and those for which the previous response had records or an error.
+// A request passes through `FetchSessionSlot.resolve`, then `takeChanges` before the read, and `toResponse` after it (see fetch.ts). It
+// visits the partitions that it lists, and those for which the previous response had records, an error or a redirect. It visits all of
+// them only after a change of something that they all depend on, such as the ACLs.
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { PartitionData } from '../../broker/fetch/fetch-data.ts'
 import { needsNewFetchOffset } from '../../formats/protocol/fetch-session-reader.ts'
@@ -82,6 +84,7 @@ export class FetchSessionSlot {
     if (this.#session === null) return
     const { sessions } = this.#broker.fetch
     sessions.close(this.#connection, BROKER_SESSION_ID)
+    // A negative amount releases the memory.
     sessions.tryReserve(-this.#reservedBytes)
     this.#reservedBytes = 0
     this.#session = null
@@ -221,14 +224,14 @@ export class KafkaFetchSession {
     const cached = this.#partitionsByRead.get(topicId, partition)!
     const read = cached.read!
     const response = translator.toResponse(cached.topic, read, data)
-    const repeats =
+    const mustRepeat =
       needsNewFetchOffset(data) || response.errorCode !== undefined || read.preferredReplica !== null
     const isKnown =
       response.highWatermark === cached.highWatermark &&
       response.lastStableOffset === cached.lastStableOffset &&
       response.logStartOffset === cached.logStartOffset
-    if (isKnown && !repeats) return null
-    this.#onReported(cached, response, repeats)
+    if (isKnown && !mustRepeat) return null
+    this.#onReported(cached, response, mustRepeat)
     return [cached.topic, response]
   }
 
@@ -239,15 +242,15 @@ export class KafkaFetchSession {
   }
 
   /**
-   * Remembers the offsets that the client was told. `repeats` is true after records, an error or a redirect to another replica, which must
-   * be reported again until the client changes or forgets the partition.
+   * Remembers the offsets that the client was told. `mustRepeat` is true after records, an error or a redirect to another replica, which
+   * must be reported again until the client changes or forgets the partition.
    */
-  #onReported(cached: CachedPartition, response: PartitionResponse, repeats: boolean): void {
+  #onReported(cached: CachedPartition, response: PartitionResponse, mustRepeat: boolean): void {
     cached.highWatermark = response.highWatermark ?? -1
     cached.lastStableOffset = response.lastStableOffset ?? -1
     cached.logStartOffset = response.logStartOffset ?? -1
-    cached.needsResend = repeats
-    if (repeats) this.#unplanned.add(cached)
+    cached.needsResend = mustRepeat
+    if (mustRepeat) this.#unplanned.add(cached)
   }
 
   #upsert(topic: TopicKey, requested: PartitionRequest): void {

@@ -1,5 +1,6 @@
 // Serves Kafka's Metadata request from this broker's metadata image. It first auto-creates missing topics, if that is allowed. If a leader
-// that it would name is in the middle of a failover, it delays the response until that is over.
+// that it would name is in the middle of a failover, it delays the response until that is over. The addresses in the response are then
+// reported to listener/address-advisor.ts, through `onAddressesGiven`.
 
 import { messageWithCauses } from '../../base/errors.ts'
 import { RateLimitedLog } from '../../base/log.ts'

@@ -94,7 +94,10 @@ async function authorizeProduce({
   return { ...served, responses: [...(served.responses ?? []), ...denied] }
 }
 
-/** Submits the batches before the first `await`, so that pipelined requests stay in order. */
+/**
+ * Submits the batches before the first `await`, so that pipelined requests stay in order. Each partition first gets a *plan*, which is an
+ * append or an error. The results come in the order of the appends. Returns null for acks=0, which has no response.
+ */
 async function produce(call: Call, sequences: PendingSequences): Promise<Response | null> {
   const { broker } = call
   const { topicData, acks, timeoutMs, transactionalId } = call.request

@@ -113,8 +113,8 @@ function matchPattern(
 }
 
 /**
- * The topics that the member has subscribed to by name. After a group is loaded, `matched` is null and `named` also has the former
- * matches of the member's pattern, so those are filtered out.
+ * The topics that the member has subscribed to by name. `patternState` is null for a member without a pattern. After a group is loaded,
+ * `matched` is null and `named` also has the former matches of the member's pattern, so those are filtered out.
  */
 function namedTopics(patterns: TopicPatterns, member: MemberState | undefined): readonly TopicName[] {
   if (member === undefined) return []
@@ -146,7 +146,10 @@ function mergeMetadata(
   }
 }
 
-/** Whether the heartbeat is incremental. After a lost response a client resends all fields, which shows in the rebalance timeout. */
+/**
+ * Whether the heartbeat is incremental and the member's epoch stays the same. After a lost response a client resends all fields, which
+ * shows in the rebalance timeout: it is -1 otherwise.
+ */
 function hasOnlyChangedFields(request: RequestOf<Api>, result: HeartbeatResult): boolean {
   return request.rebalanceTimeoutMs < 0 && request.memberEpoch === result.memberEpoch
 }

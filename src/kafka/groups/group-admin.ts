@@ -176,7 +176,7 @@ async function deleteGroups({
   }
 }
 
-/** Deduplicates group ids, or a small request could cause a huge response. */
+/** Returns the result or the error of each group. It deduplicates the ids, or a small request could cause a huge response. */
 export function mapDistinctGroups<T extends object>(
   groupIds: readonly string[],
   result: (groupId: string) => Promise<T>,

@@ -306,6 +306,7 @@ async function fetchOffsets({
         ignoresEpochs: version < FETCH_LEADER_EPOCH_VERSION,
       }
       return await groups.readOffsets(groupId, read, ({ members, offsets }, catalog) => {
+        // Only a group of the consumer protocol (KIP-848) has an epoch above 0, and checks the member that asks.
         if (memberId !== null && memberEpoch >= 0 && members.epoch > 0)
           members.validateMember(memberId, memberEpoch)
         const stored = { byTopic: offsets.byTopic, pending: request.requireStable ? offsets : null }

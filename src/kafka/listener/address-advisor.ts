@@ -70,8 +70,10 @@ export class AddressAdvisor {
   }
 
   /**
-   * A loopback address causes a warning at once, unless it is this broker's own and a port mapping may make it work. That case, and a
-   * bootstrap loop, count only if the client has a reason to come here, and then does not arrive in time.
+   * Called for each Metadata response. `loopback` is the first broker, starting with this one, whose loopback address a remote client got.
+   * - If it is another broker, warn at once. The other cases apply only until the client has arrived or dialed this broker's address.
+   * - If it is this broker, warn at once, unless a port mapping may make the address work.
+   * - With such a mapping, or in a bootstrap loop, warn if this broker leads a requested topic and the client does not arrive in time.
    */
   onAddressesGiven(client: ObservedClient, { brokers, leadsRequestedTopic }: GivenAddresses): void {
     const own = brokers.find(({ nodeId }) => nodeId === this.#nodeId)

@@ -3,6 +3,9 @@
 // As Kafka's protocol requires, responses are sent in request order, and a request starts once all earlier ones are complete. Only produces
 // overlap, since appends keep their order; a producer's in-flight requests thus share an fsync. While a client is over its quota, the
 // connection is muted: it neither reads nor starts requests.
+//
+// A request moves from `#queuedFrames` to `#inFlight`, and leaves when its response is sent; in both it is *pending*. `#processQueue` makes
+// these moves. A close alone does not drop queued produces, but `#hasFailed` does. kafka-service.ts supplies the callbacks in the options.
 
 import { AssertionError } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
@@ -27,11 +30,12 @@ const MEMORY_LIMITED_REQUEST_MIN_BYTES = 4 * 1024
 
 interface KafkaConnectionOptions {
   readonly clock: Clock
-  /** Resolves with the buffers of the response. Throwing or rejecting closes the connection. */
+  /** Resolves with the buffers of the response, or with none if there is no response. Throwing or rejecting closes the connection. */
   readonly serve: (frame: Uint8Array) => Promise<readonly Uint8Array[]>
   readonly brokerAddress: KafkaAddress
   readonly listener: ClientListener
   readonly onAddressesGiven?: KafkaClientConnection['onAddressesGiven']
+  /** Logs why the connection closes. It is not called for an ordinary close, such as that of an idle connection. */
   readonly onReject: (reason: CloseReason) => void
 }
 

@@ -1,6 +1,6 @@
 // Throttles Kafka clients as in KIP-219: the response is sent at once with a throttle time, and a request that arrives before
 // that time is over mutes the connection. Kafka has no quota error, so if no memory is left to delay a request, the connection is
-// closed and the client retries.
+// closed and the client retries. The exceptions are served over the quota: produces with acks=0, and requests whose delay has a limit.
 
 import type { fetchApi } from '../../formats/kafka-wire/apis/fetch.ts'
 import type { produceApi } from '../../formats/kafka-wire/apis/produce.ts'
@@ -69,6 +69,7 @@ export class KafkaThrottler {
         maxDelayMs: limitMs,
         connection: call.connection,
         isOneWay,
+        // `expired` means that the request leaves the queue although the client is still over its quota.
         onRelease: (expired, waitedMs) => {
           if (!expired) resolve(serveAndCharge(throttled, account, waitedMs))
           else resolve(call.connection.isOpen ? serveOverQuota(throttled, account) : null)

@@ -4,7 +4,7 @@ import { toPartitionError } from '../../broker/common/partition-error.ts'
 import type { WireError } from '../../formats/protocol/api.ts'
 import { ERRORS, type ErrorName, errorNameForCode, VltavaError } from '../../model/errors.ts'
 
-/** Native error codes below this equal Kafka's. */
+/** Native error codes below this equal Kafka's. In KAFKA_ERRORS, the others become -1, which is UNKNOWN_SERVER_ERROR. */
 const FIRST_VLTAVA_CODE = 1_000
 
 const NATIVE_CODES = Object.fromEntries(
@@ -110,7 +110,10 @@ export function toKafkaError(failure: unknown, kind: RequestKind): KafkaError {
   }
 }
 
-/** `substitutes` replaces error codes that Kafka never sends for this API, on which Java clients fail. */
+/**
+ * `substitutes` replaces errors that Kafka never sends for this API, on which Java clients fail. Each key is the name of a thrown error,
+ * and its value the error to send. It takes precedence over the mapping of the kind `group`.
+ */
 export function toGroupError(thrown: unknown, substitutes: ErrorMapping['overrides'] = {}): KafkaError {
   const error = toKafkaError(thrown, 'group')
   const name = thrown instanceof VltavaError ? substitutes[thrown.code] : undefined

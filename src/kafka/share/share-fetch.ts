@@ -105,7 +105,7 @@ class ShareFetch {
       this.#partitions.acknowledge(acknowledging),
       wantsRecords ? this.#fetch() : NOTHING_FETCHED,
     ])
-    const acquired = this.#returnOutdated(fetched.acquired, acknowledged)
+    const acquired = this.#keepOrGiveBack(fetched.acquired, acknowledged)
     const response = this.#toResponse(acknowledged, { ...fetched, acquired })
     if (isFinal) this.#session.close()
     return response
@@ -127,7 +127,7 @@ class ShareFetch {
       if (error === null) readable.push(this.#withAuthorization(partition))
       else failed.push({ ...partition, error })
     }
-    // Each round ends the fetch or removes a partition.
+    // Each round ends the fetch, with records or because the time is up, or else it removes the partitions that have failed.
     for (let untilMs = deadlineMs; ; ) {
       if (failed.length > 0) untilMs = Math.min(untilMs, clock.monotonicMs() + this.#errorDelayMs(failed))
       const results = await this.#acquire(readable, Math.max(0, Math.ceil(untilMs - clock.monotonicMs())))
@@ -180,9 +180,9 @@ class ShareFetch {
 
   /**
    * Gives the acquired records back if storing the acknowledgements has failed, without counting their delivery. The records waited for
-   * that write, and a new leader may have handed them to other members by now.
+   * that write, and a new leader may have handed them to other members by now. Returns the records that the response may still carry.
    */
-  #returnOutdated(
+  #keepOrGiveBack(
     acquired: Fetched['acquired'],
     acknowledged: readonly PartitionOutcome[],
   ): Fetched['acquired'] {

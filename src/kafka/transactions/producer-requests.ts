@@ -1,6 +1,6 @@
 // Serves the requests that a Kafka producer sends to its transaction coordinator: InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn and
 // EndTxn. An idempotent producer without transactions sends InitProducerId too. FindCoordinator and TxnOffsetCommit are among the group
-// handlers.
+// handlers. `LateEndDetector`, at the end, keeps a delayed EndTxn from ending a later transaction.
 
 import type { Clock } from '../../base/clock.ts'
 import { RateLimitedLog } from '../../base/log.ts'
@@ -263,7 +263,10 @@ type Connection = Pick<KafkaClientConnection, 'openedAtMs'>
 
 interface EpochActivity {
   readonly newestConnectionOpenedAtMs: number
-  /** True until the epoch's first EndTxn, so none can be late. Flink runs one transaction per epoch, and may commit over any connection. */
+  /**
+   * True from an InitProducerId until the epoch's first EndTxn, so none can be late. It is false if the InitProducerId was not seen or is
+   * forgotten. Flink runs one transaction per epoch, and may commit over any connection.
+   */
   readonly isFirstTransaction: boolean
 }
 
