@@ -1,5 +1,6 @@
 // Parses a certificate subject as tools print it (RFC 4514, RFC 1779, OpenSSL, Java), and formats it canonically. As in Kafka,
-// the order of RDNs and the case and inner spaces of values are significant.
+// the order of RDNs and the case and inner spaces of values are significant. An RDN (relative distinguished name) is one of the
+// comma-separated parts of a subject, such as `CN=billing`.
 
 interface Attribute {
   /** OpenSSL's short name, which Node reports. For a type that ATTRIBUTE_TYPES lacks: the OID or the name as written. */
@@ -61,7 +62,10 @@ const TYPES_BY_SPELLING: ReadonlyMap<string, string> = new Map(
 )
 
 const ATTRIBUTE_TYPE_PATTERN = String.raw`(?:[a-z][\w-]*|(?:oid\.)?\d+(?:\.\d+)+)`
-/** Matches one attribute and its separator. A comma without an attribute after it is part of the value: `O=Shop, Inc.`. */
+/**
+ * Matches one attribute and its separator. The groups are the type, the quoted value, the bare value and the separator. A comma without an
+ * attribute after it is part of the value: `O=Shop, Inc.`.
+ */
 const ATTRIBUTE_PATTERN = String.raw`(${ATTRIBUTE_TYPE_PATTERN}) *= *(?:"((?:\\.|[^\\"])*)" *|((?:\\.|[^\\])*?))(?:$|([,;+]) *(?=${ATTRIBUTE_TYPE_PATTERN} *=))`
 
 /** Bytes per character of each ASN.1 string type, by tag. UTF8String (0x0c) has no fixed width. */
@@ -156,6 +160,7 @@ function unescapeAttributeValue(text: string): string | null {
 /** Decodes a hex-encoded DER string, which is how Java (and so Kafka) prints most attribute types. */
 function decodeHexDerString(hex: string): string | null {
   const [tag, size = 0, ...rest] = hex.match(/../g)!.map((pair) => Number.parseInt(pair, 16))
+  // In DER, a byte below 0x80 is the length of the content. From 0x80 on, it says how many of the next bytes hold that length.
   const sizeBytes = size < 0x80 ? 0 : size - 0x80
   const content = rest.slice(sizeBytes)
   if (

@@ -1,5 +1,6 @@
 // Even shares of replicas and of preferred leaders: first within each topic, because topics differ in traffic, and then in total (ADR 49).
 // New partitions, changes of the replication factor, drains, balances and moves of the cluster all count and choose with this file.
+// A caller makes each choice greedily with `choose`, and then improves all of them together with `evenOut`.
 import { groupBy } from '../base/collections.ts'
 import type { NodeId } from './ids.ts'
 
@@ -63,23 +64,24 @@ export function choose(tally: Tally, topic: string, candidates: readonly NodeId[
  * @param tally counts the choices, and whatever else the brokers have
  */
 export function evenOut(tally: Tally, choices: readonly Choice[]): void {
-  const open = choices.filter(({ candidates, chosen }) => candidates.some((id) => id !== chosen))
+  const movable = choices.filter(({ candidates, chosen }) => candidates.some((id) => id !== chosen))
   // Direct changes do nearly all of the work in a few passes. The search for chains would take a pass for each change.
-  repeatWhileAny(open, (choice) => {
+  repeatWhileAny(movable, (choice) => {
     const { topic, chosen } = choice
     const to = tally.least(topic, choice.candidates)
     const gap = tally.inTopic(topic, chosen) - tally.inTopic(topic, to)
+    // With a gap of one, the topic stays as even as it was, so the change is made only if it evens out the totals.
     if (gap < 1 || (gap === 1 && tally.total(chosen) - tally.total(to) < 2)) return false
     return applyChain(tally, { choice, to, previous: null })
   })
-  const brokers = [...new Set(open.flatMap(({ candidates, chosen }) => [chosen, ...candidates]))]
-  const topics = [...groupBy(open, ({ topic }) => topic)]
+  const brokers = [...new Set(movable.flatMap(({ candidates, chosen }) => [chosen, ...candidates]))]
+  const topics = [...groupBy(movable, ({ topic }) => topic)]
   for (const [topic, own] of topics) {
-    const sources = [...new Set(own.flatMap(({ candidates, chosen }) => [chosen, ...candidates]))]
-    repeatWhileAny(sources, (from) => {
+    const topicBrokers = [...new Set(own.flatMap(({ candidates, chosen }) => [chosen, ...candidates]))]
+    repeatWhileAny(topicBrokers, (from) => {
       const countMax = tally.inTopic(topic, from) - 2
       const isEnd = (id: NodeId): boolean => tally.inTopic(topic, id) <= countMax
-      if (!sources.some(isEnd)) return false
+      if (!topicBrokers.some(isEnd)) return false
       const chains = chainsFrom(byChosen(own), from, { previous: null, seen: new Set() })
       return applyChain(tally, chains.find(({ to }) => isEnd(to)) ?? null)
     })
@@ -120,7 +122,7 @@ function applyChain(tally: Tally, chain: Chain | null): boolean {
   return chain !== null
 }
 
-/** A shortest chain within one topic to each broker that is not `seen` yet. */
+/** A shortest chain within one topic to each broker that is not `seen` yet, by breadth-first search. The chains continue `previous`. */
 function chainsFrom(
   choices: ChoicesByBroker,
   from: NodeId,
@@ -150,6 +152,8 @@ function chainOverTopics(
 ): Chain | null {
   const searches: { readonly choices: ChoicesByBroker; readonly seenByCount: Map<number, Set<NodeId>> }[] = []
   const reached = new Map<NodeId, Chain | null>([[from, null]])
+  // A breadth-first search: `reached` grows during the loop, and holds the chain to each broker. From each, every topic is searched.
+  // Searches of a topic that start at brokers with the same count accept the same ends, so they share their `seen` set.
   for (const [brokerId, previous] of reached)
     for (const [i, [topic, own]] of topics.entries()) {
       const count = tally.inTopic(topic, brokerId)

@@ -46,6 +46,7 @@ export function topologyOf(all: readonly LocatedBroker[]): Topology {
   const usesRacks = brokers.some(({ rack }) => rack !== null) && brokersWithoutRack(brokers).length === 0
   const usesHosts = brokers.every(({ host, cordoned }) => cordoned || host !== undefined)
   const numbers = new Map<string, number>()
+  // Gives each distinct name a number of its own. If racks are not used, all share one; if hosts are not used, each broker is one.
   const numberOf = (...name: readonly (string | number | null)[]): number => {
     const key = JSON.stringify(name)
     if (!numbers.has(key)) numbers.set(key, numbers.size)
@@ -117,7 +118,7 @@ function mostInOneRack(topology: Topology, brokerIds: readonly NodeId[]): number
   return Math.max(0, ...racks.map((rack) => racks.filter((other) => other === rack).length))
 }
 
-/** Whether a result of `bestSpreadGain` means a better spread over racks, and not only over hosts. */
+/** Whether a result of `bestSpreadGain` means a better spread over racks. Hosts alone change a crowding by less than REPLICAS_MAX. */
 export function isRackGain(gain: number): boolean {
   return gain > REPLICAS_MAX
 }
@@ -204,9 +205,9 @@ export function lanesOf(
   if (count < 2) return []
   const startOf = (lane: number): number => Math.floor((lane * brokers.length) / count)
   const lanes = Array.from({ length: count }, (_, lane) => brokers.slice(startOf(lane), startOf(lane + 1)))
-  const best = leastCrowding(topology, brokers, replicasCount)
+  const best = bestTotalCrowding(topology, brokers, replicasCount)
   const isSuitable = (lane: readonly NodeId[]): boolean =>
-    leastCrowding(topology, lane, replicasCount) === best &&
+    bestTotalCrowding(topology, lane, replicasCount) === best &&
     (lane.length === replicasCount ||
       buildRing(
         lane.map((brokerId) => ({ brokerId })),
@@ -216,7 +217,7 @@ export function lanesOf(
 }
 
 /** How much the replicas of a partition share with each other, if they are spread as well as these brokers allow. */
-function leastCrowding(topology: Topology, brokers: readonly NodeId[], replicasCount: number): number {
+function bestTotalCrowding(topology: Topology, brokers: readonly NodeId[], replicasCount: number): number {
   const others: NodeId[] = []
   while (others.length < replicasCount) {
     const candidates = brokers.filter((brokerId) => !others.includes(brokerId))

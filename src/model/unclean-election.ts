@@ -1,6 +1,6 @@
 // How the controller learns what the replicas' logs hold, and the plan of an unclean election, which gives a leaderless partition a leader
 // that may lack committed records (KIP-966). Each replica sends the controller a report of its log. The controller compares the reports,
-// and plans which replica to elect, and what each other replica would lose.
+// and plans which replica to elect, and what each other replica would lose. The file also has the report of a log conflict, at its end.
 //
 // An *observer* is a replica that never joins the ISR. A *standby* is a node that copies every partition without being one of its replicas.
 import { boolean, type Infer, list, nullable, oneOf, optional, struct, text } from '../base/schema.ts'

@@ -5,6 +5,9 @@
 //
 // A backup can lack records. *Omissions* could not be read when it was made, which makes it a partial backup. *Damage* is objects of the
 // backup that went missing or corrupt later. Both are lists of affected partitions with a range of offsets.
+//
+// `begin` makes a backup `running`. While it uploads, `fail` can make it `failed`. `seal` fixes its manifest, and `complete` follows.
+// `delete` makes it `deleting` from any status, and `remove` then drops it from the metadata.
 
 import { utcText } from '../../base/display.ts'
 import type { Random } from '../../base/random.ts'
@@ -256,7 +259,7 @@ export function isUploading(backup: BackupState | undefined): boolean {
   return backup?.status === 'running' && backup.manifest === null
 }
 
-/** Whether it can be restored, and lacked nothing when it was made. */
+/** Whether it can be restored, and lacked nothing when it was made. `isIntact` also requires that no damage was found since. */
 export function isWhole({ status, manifest }: BackupState): boolean {
   return status === 'complete' && manifest?.omissions === undefined
 }

@@ -4,7 +4,7 @@
 // topic of the group that failed.
 //
 // A letter can fail in turn, if a worker reads the dead-letter topic. Such a letter of a letter also names its origin, the first record of
-// the chain.
+// the chain. Erasing a record also erases its copies, which `parseCopySources` recognizes by these headers.
 import { crc32c } from '../../base/crc32c.ts'
 import { toWellFormed } from '../../base/unicode.ts'
 import { PROGRESS_GROUP_PREFIX } from '../group-names.ts'
@@ -158,6 +158,7 @@ export function failureHeaders(
 ): readonly { readonly key: string; readonly value: string }[] {
   const replayed = parseReplayedRecord(record)
   const { topic, partition, offset, timestampMs: timestamp } = replayed ?? record
+  // A record from a retry topic keeps the origin that it has. A letter that fails passes on its origin, or else its source.
   const first = replayed === null ? (parseCopySources(record).at(-1) ?? null) : parseOrigin(record)
   const origin = first && `${first.topic}/${first.partition}/${first.offset}/${first.timestampMs}`
   const { group, attempts, error, cause, omitted = null } = failure
