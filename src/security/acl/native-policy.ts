@@ -2,7 +2,8 @@
 // the permission, passes the allowed part of the request to the handler, and removes from the response what the caller may not see.
 //
 // A policy names an *action*, the kind of operation that the API performs, which determines the permission and the quota class. The
-// action's *target* is the resource that a request names, such as a topic.
+// action's *target* is the resource that a request names, such as a topic. A *denial* is the error of a failed check; null means
+// allowed. Other nodes, and callers who need no authorization, skip the policy.
 import { assert } from '../../base/assert.ts'
 import {
   type AnyApi,

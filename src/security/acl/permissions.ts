@@ -71,8 +71,8 @@ export class Permissions {
   }
 
   /**
-   * The rules for timers come first. Then the token's scopes must allow the operation, and then the ACLs. An ACL that allows `create` on
-   * the cluster also allows creating a topic.
+   * The rules for timers come first. Then the token's scopes must allow the operation, and then the ACLs. For the transactional id of
+   * someone else's replay, ACLs with a short prefix do not count. `create` on the cluster also allows creating a topic.
    */
   may(operation: Operation, resource: AclResource, name: string = CLUSTER_RESOURCE_NAME): boolean {
     if (resource === 'topic' && name === TIMERS_TOPIC) {
@@ -173,6 +173,7 @@ export class Permissions {
     if (name === undefined)
       return wireError('UNKNOWN_TOPIC_ID', `This node knows no topic with the id ${topicId}.`)
     if (this.may(operation, 'topic', name)) return null
+    // Denied. The error names the topic only if the caller may know its name.
     if (this.mayDescribe(name) || this.#hasKeyScope(name)) return this.check(operation, 'topic', name)
     return this.#deny(operation, 'topic', name, `the topic with the id ${topicId}`)
   }
@@ -189,7 +190,10 @@ export class Permissions {
     return name !== undefined && this.#hasKeyScope(name) && !this.mayDescribe(name)
   }
 
-  /** Like `checkById`, but `topic-key` scopes count too. The ACLs must allow the operation on the whole topic. */
+  /**
+   * Like `checkById`, but `topic-key` scopes count too. Keys are checked one by one only if the token grants the operation through such
+   * scopes alone. The ACLs must still allow it on the whole topic.
+   */
   keyAccess(operation: 'read' | 'write', topicId: TopicId): KeyAccess {
     const name = this.#source.image.topics.get(topicId)?.name ?? ''
     const scopes = this.#keyScopes(name).filter(({ access }) => access === operation)

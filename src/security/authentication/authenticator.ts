@@ -1,5 +1,6 @@
 // A node's entry point to authentication, for all protocols. It decides which SASL mechanisms a connection may use, and passes the first
 // message of a login to the right verifier: SCRAM and PLAIN to that of passwords, and OAUTHBEARER to that of tokens.
+// Through `catchUp`, the verifiers make the node's metadata current before they refuse a login (`MetadataCatchUp`, below).
 
 import { InterruptibleSleep, ThresholdWaiters } from '../../base/async/waiting.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -170,6 +171,7 @@ class MetadataCatchUp {
 
   async #catchUpWithController(): Promise<boolean> {
     await this.#batchDelaySleep.sleep(FAILED_LOGIN_BATCH_DELAY_MS)
+    // A later caller needs a newer commit offset than the one that is fetched now, so it starts the next round.
     this.#pendingCatchUp = null
     try {
       const committed = await this.#fetchCommitOffset(CATCH_UP_TIMEOUT_MS)

@@ -39,13 +39,14 @@ const LOGIN_HINTS = {
   kafka: 'Set security.protocol of the client to SASL_SSL or SASL_PLAINTEXT.',
 } as const
 
-/** The authentication state of one connection. Its principal never changes. Close the connection after any error. */
+/** The authentication state of one connection. After its first login, its principal never changes. Close the connection after any error. */
 export class LoginSession {
   readonly #authenticator: Authenticator
   readonly #options: LoginSessionOptions
   #grant: LoginGrant | null = null
   #lifetime: LoginLifetime | null = null
   #saslExchangeInProgress: { readonly attempt: LoginAttempt; readonly next: SaslMessageHandler } | null = null
+  /** True while a message is being checked, and for good after one has failed. */
   #rejectsSaslMessages = false
   #pendingUserChangeCount = 0
   #revocationReason: string | null = null

@@ -82,6 +82,7 @@ export class QuotaAccount {
     return this.#context.budgets.bucketFor(quota, nowMs).waitMs(nowMs)
   }
 
+  /** `amount` is in bytes, or for `request` in microseconds. */
   charge(usage: QuotaUsage, amount: number): void {
     const quota = this.#currentQuotas[usage]
     if (quota === null) return
@@ -89,7 +90,10 @@ export class QuotaAccount {
     this.#context.budgets.bucketFor(quota, nowMs).charge(amount, nowMs)
   }
 
-  /** Runs a request of either protocol and charges its time and, for a produce, `sizeBytes`. */
+  /**
+   * Runs a request of either protocol and charges its time and, for a produce, `sizeBytes`. A fetch reaches the handler with lowered
+   * limits, and the caller charges the bytes of its response.
+   */
   runAndChargeRequest<T>(
     quotaClass: QuotaClass,
     request: unknown,
@@ -112,7 +116,10 @@ export class QuotaAccount {
     return { ...request, maxBytes, minBytes: Math.min(request.minBytes, Math.ceil(maxBytes / 2)), maxWaitMs }
   }
 
-  /** Charges the time that `work` takes synchronously to `request_percentage`, but at most one second's quota. */
+  /**
+   * Charges the time that `work` takes synchronously to `request_percentage`, but at most one second's quota. Nothing is charged while the
+   * client must already wait for REQUEST_TIME_THROTTLE_MAX_MS.
+   */
   runAndChargeTime<T>(work: () => T): T {
     const quota = this.#currentQuotas.request
     if (quota === null) return work()

@@ -107,6 +107,7 @@ class NativeThrottler {
   /** Each kind of request has its own queue, so that a heartbeat never waits behind a throttled produce. */
   readonly #queues: Partial<Record<QuotaClass | 'one-way', DelayQueue>> = {}
   readonly #delayedFrames = new WeakSet<Frame>()
+  /** The payload bytes of this connection's delayed requests. */
   #backlogBytes = 0
 
   constructor(quotas: QuotaManager, account: QuotaAccount) {
@@ -115,7 +116,8 @@ class NativeThrottler {
   }
 
   /**
-   * Calls `serve` now, or after a delay if the client is over its quota. A request that can wait no longer goes to `#onDelayLimitReached`.
+   * Calls `serve` now, or after a delay if the client is over its quota. A request whose queue is full, or whose time runs out there, goes
+   * to `#onDelayLimitReached`. A one-way request never does: a full queue pauses the reading of its connection instead.
    */
   submit(call: MeteredCall, serve: (body: unknown) => void): void {
     const quota = quotaClassOfCall(call)
