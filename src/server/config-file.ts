@@ -1,3 +1,5 @@
+// Reads a node's YAML config file into a flat map of setting names and values, with the line of each for error messages. config.ts
+// validates the names and the values.
 import type { Document, LineCounter, ParsedNode, Scalar, YAMLMap } from 'yaml'
 import { isNodeSetting, NODE_SETTINGS, type NodeSetting } from '../core/metadata/settings/node-settings.ts'
 import { CONFIG_FILE_ENTRIES_MAX, CONFIG_FILE_MAX_BYTES } from '../model/limits.ts'

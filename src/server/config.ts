@@ -95,6 +95,7 @@ export function readSettings(sources: ConfigSources): Omit<NodeConfig, 'roles' |
   const named = new Set<NodeSettingName>()
   const secret = resolveSecret(sources)
   for (const [name, setting] of Object.entries(NODE_SETTINGS) as [NodeSettingName, NodeSetting][]) {
+    // Several settings can give the cluster secret. Only the one that `resolveSecret` chose counts, and the others stay unset.
     const isOtherSecret = isSecretName(name) && name !== secret?.name
     const given = isOtherSecret ? null : resolveValue(name, sources)
     if (given !== null) named.add(name)
@@ -150,7 +151,7 @@ function checkInteger(name: string, setting: IntegerSetting, { value, source }: 
 function checkText(setting: TextSetting, { value, source }: SourcedValue): string {
   // Docker env files with Windows line endings leave a carriage return in the value.
   const given = String(value).replace(/[\r\n]+$/, '')
-  const read = readSetting(setting.form, given)
+  const read = readByForm(setting.form, given)
   const allowed = setting.pattern === undefined ? '' : `must be ${setting.pattern.meaning}`
   if ('problem' in read) {
     throw invalidSettingError(source, allowed === '' ? read.problem : `${read.problem}; it ${allowed}`)
@@ -316,7 +317,7 @@ interface PeerAddress {
  * Parses a text setting that has a syntax of its own, such as a list, an address or the voters. Returns canonical text, or the problem with
  * the value. The setting's `form` selects its reader; without one, the text is unchanged.
  */
-function readSetting(form: TextSetting['form'], text: string): ParseResult {
+function readByForm(form: TextSetting['form'], text: string): ParseResult {
   return form === undefined ? { text } : READERS[form](text)
 }
 

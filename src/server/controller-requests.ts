@@ -120,6 +120,7 @@ export function addControllerRequests(
     const forClients = broker === null ? ofController.get(api)! : forwardingHandler(api, broker)
     const forPeers = ofController.get(api) ?? forClients
     ofController.delete(api)
+    // Only the connection of another node has an `identity`.
     const serve: AuthorizedHandler<AnyApi> = (call, permissions) =>
       (call.connection.identity === null ? forClients : forPeers)(call, permissions)
     if (api === readMetadataLog)

@@ -111,7 +111,10 @@ function obstacleOf(found: FoundPath, path: string): FoundPath {
   return isAccessible && found.stats.isFile() ? (nearestVisible(dirname(path)) ?? found) : found
 }
 
-/** `obstacle` is the path that denies access, and `runner` the user that runs this process. Returns the cause and a remedy. */
+/**
+ * Returns the cause and a remedy. `obstacle` is the path that denies access, and `runner` the user that runs this process. The remedy is
+ * mkdir if the obstacle lies above the data directory, chown if it belongs to another user, and chmod if its mode is too strict.
+ */
 function permissionProblem(obstacle: FoundPath, directory: string, runner: Runner): string {
   const { path, stats } = obstacle
   const { ids } = runner

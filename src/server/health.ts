@@ -136,8 +136,8 @@ export interface InSyncRoles {
 
 /**
  * Tells a rolling restart or a replacement of disks when it may go on: once this node has its vote, and is back in the ISR of all
- * its partitions. The result then stays, because under heavy load every broker can lag on some partition, and a load balancer
- * would drop all of them at once.
+ * its partitions. The ISRs are not checked again after that, because under heavy load every broker can lag on some partition, and a load
+ * balancer would drop all of them at once.
  */
 export class InSyncLatch {
   readonly #brokerId: NodeId
@@ -199,6 +199,7 @@ export class InSyncLatch {
       : `${reason}, ${leaderless} of them without a leader to copy from; see "vltava cluster health"`
   }
 
+  /** Whether this broker is a replica outside the ISR, and is not in sync until it has joined. */
   #mustJoinIsr(partition: PartitionImage): boolean {
     const { leader, replicas, isr, elr, observers, reassignment } = partition
     const brokerId = this.#brokerId

@@ -139,7 +139,11 @@ export class NodeHistory {
     return { nodeId, clusterId: directory.clusterId, recoveryId: directory.recovery?.recoveryId ?? null }
   }
 
-  /** Asks these nodes for a later recovery. Resolves if none counts; otherwise stores the refusal and throws it. */
+  /**
+   * Asks these nodes for a later recovery. Resolves if none counts; otherwise stores the refusal and throws it. If the answer has voters,
+   * the node is offered to rejoin as a standby, and `onMayRejoin` is called first.
+   * @param stored the refusal in the marker file, if any
+   */
   async #ask(nodes: readonly NodeAddress[], stored: StoredRefusal | null): Promise<void> {
     const { isSecretGenerated, nodeId: ownId } = this.#context
     if (isSecretGenerated) return

@@ -393,6 +393,8 @@ async function assembleNodeComponents(
     secret,
     isSecretGenerated: context.isSecretGenerated,
   })
+  // The same object as `context.roles`, with the further sources of the metrics. Its null fields are filled in below, after the listeners
+  // have opened, so the callbacks read them from here at each call.
   const roles: Required<MetricsSource> = Object.assign(context.roles, {
     guard,
     capacity: environment.listenerCapacity,

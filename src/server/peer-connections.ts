@@ -1,3 +1,5 @@
+// A node's outgoing connections to the other nodes, which its broker and its controller share. The connection to the node itself runs in
+// memory. One that is stuck is replaced by a new dial (io/net/stuck-connection-replacer.ts).
 import type { Connection } from '../io/net/connection.ts'
 import { PeerFailureLog } from '../io/net/handshake.ts'
 import type { HistoryGate } from '../io/net/history-gate.ts'

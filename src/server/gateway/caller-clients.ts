@@ -132,8 +132,10 @@ export class LoginQueue {
   }
 
   /**
-   * Calls `logIn` when it is the caller's turn, and retries while a broker refuses it for a connection limit. At the limit of a user, it
-   * retries only if another client of that user could be closed.
+   * Calls `logIn` when it is the caller's turn, and retries while a broker refuses it for a connection limit:
+   * - At the limit of a user, it retries only if another client of that user could be closed.
+   * - At any other limit, the logins are *paced* for a while: they run one at a time.
+   * - At the limit of the gateway's address, a login that was already paced also closes a client of any user.
    * @param makeRoom closes another client, because a broker has too many connections of the gateway or of this user; false if it cannot
    * @throws HttpError BUSY, or the error of `logIn`
    */

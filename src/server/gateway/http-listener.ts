@@ -2,6 +2,9 @@
 //
 // The requests in progress are limited, and each holds one place. Each also counts for a caller, which is a user or an address. At the
 // limit, a new request displaces a request of the caller that holds the most places, so that no caller can lock the others out (HTTP-12).
+//
+// A request goes through `#accept`, `#admit` and `#serve`; an event stream first waits in `#openings`. `#release` frees its place. A
+// request that gets no place is served too, so that the handler (gateway.ts) can refuse it or answer a health check.
 import { type Server, setMaxIdleHTTPParsers } from 'node:http'
 import { Http2ServerRequest, type ServerHttp2Session } from 'node:http2'
 import type { Socket } from 'node:net'
@@ -74,6 +77,7 @@ class Exchange {
   readonly res: Outgoing
   readonly connection: HttpConnection
   readonly #release: (exchange: Exchange) => void
+  /** `none` if it has got no place or has released it; `lost` from its displacement until its handler has returned. */
   place: 'none' | 'held' | 'lost' = 'none'
   isHandled = false
   isClosed = false
@@ -113,6 +117,7 @@ export class HttpListener {
   /** Requests that have lost their place to another caller, and whose handler has not returned yet. */
   #displacedCount = 0
   #gathering: Promise<void> | null = null
+  /** Whether a connection has arrived since `#gather` last looked. */
   #hasAccepted = false
 
   constructor(options: HttpListenerOptions) {
@@ -187,7 +192,10 @@ export class HttpListener {
     else this.#serve(exchange).catch(() => {})
   }
 
-  /** Gives the request a place. At the limit it displaces a request of the caller that holds the most, unless that is its own caller. */
+  /**
+   * Gives the request a place. At the limit it displaces a request of the caller that holds the most. It gets no place if that is its own
+   * caller, or if too many displaced requests are still in their handlers.
+   */
   #admit(exchange: Exchange, caller: Caller): void {
     const { connectionsMax } = this.#options
     this.#requests.add(exchange, caller)

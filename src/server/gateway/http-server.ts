@@ -85,6 +85,7 @@ export interface HttpConnection {
   readonly source: string
   /** The requests on this connection that count toward the listener's limit. */
   readonly requests: Set<{ onClose(): void }>
+  /** null unless the connection speaks HTTP/2. */
   session: ServerHttp2Session | null
   idleTimer: Timer | null
 }

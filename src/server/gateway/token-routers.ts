@@ -189,12 +189,14 @@ export class TokenRouters {
     if (this.#isClosed) throw new HttpError('BUSY', 'The server is stopping. Try again.')
   }
 
+  /** Whether one more client may become busy with a live read. All busy clients count toward the readers' share. */
   #hasPlaceForReader(): boolean {
     const readersMax = Math.floor(this.#options.clientsMax * LIVE_READS_SHARE)
     if (this.#entries.size <= readersMax) return true
     return [...this.#entries.values()].filter(({ router }) => !router.isIdle).length < readersMax
   }
 
+  /** Closes an idle client, or else displaces a busy one. The newcomer counts in `#places` only for that comparison of shares. */
   #makeRoom(id: string, identity: Identity): boolean {
     if (this.#evictIdle(null)) return true
     this.#places.add(id, identity)
@@ -216,7 +218,10 @@ export class TokenRouters {
     return false
   }
 
-  /** Removes the oldest client of the caller who has the most, unless this caller has as many. That client finishes its writes first. */
+  /**
+   * Removes the oldest client of the caller who has the most, which finishes its writes first. Returns false instead if this caller has as
+   * many, or if too many clients are still closing.
+   */
   #displaceFor(id: string, identity: Identity): boolean {
     const largest = this.#places.largestShare(identity)
     if (largest.has(id) || this.#closing.size >= this.#options.clientsMax) return false

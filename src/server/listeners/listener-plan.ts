@@ -112,7 +112,7 @@ export interface AdvertisedUrl {
 
 /**
  * Returns a native listener's configured URL, else its listen address. For a wildcard host, the inter-broker listener takes the
- * node's own entry in the voter list.
+ * node's own entry in the voter list. Without such an entry, and for other listeners, it guesses an address of this machine.
  */
 export function resolveAdvertisedUrl(
   config: ListenerConfig,
@@ -140,7 +140,10 @@ function resolveAddress(
   return { url: `ws://${host}:${parseServerUrl(listening).port}`, isGuess: true }
 }
 
-/** The host to advertise for a Kafka listener without a configured address, given the native listener that it pairs with. */
+/**
+ * The host to advertise for a Kafka listener without a configured address, given the native listener that it pairs with. A Kafka listener
+ * that is bound to a specific host of its own advertises that; any other takes the host of the native listener's URL.
+ */
 export function deriveKafkaHost(
   kafka: PlannedListener,
   native: AdvertisedUrl & Pick<PlannedListener, 'host'>,

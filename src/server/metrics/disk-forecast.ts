@@ -18,7 +18,10 @@ const DISK_SAMPLE_INTERVAL_MS = 600_000
 
 const STEPS_COUNT = 4
 
-/** A short observation says little about next week. The long steps see through nights and weekends without writes. */
+/**
+ * A scale forecasts only up to `horizonMs` ahead, because a short observation says little about next week. The long steps see through
+ * nights and weekends without writes.
+ */
 const SCALES = [
   { stepMs: HOUR_MS / 2, horizonMs: DAY_MS },
   { stepMs: 3 * HOUR_MS, horizonMs: 7 * DAY_MS },

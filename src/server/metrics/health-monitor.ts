@@ -1,6 +1,6 @@
 // Runs the client's health check inside a broker, so that the metric `vltava_problems` has exactly the problems that `vltava cluster
 // health` prints. Normally only one broker checks, the reporter, which is the unfenced broker with the lowest id. A check runs only when
-// the metrics are scraped.
+// the metrics are scraped. Its client opens no connection, but borrows those of the broker (`peerPool`).
 import { settledWithin } from '../../base/async/waiting.ts'
 import { silentLog } from '../../base/log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'

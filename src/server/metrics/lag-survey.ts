@@ -92,6 +92,7 @@ export async function measureQueues(broker: BrokerNode | null): Promise<QueueRep
         members: members.filter(({ topics: subscribed }) => subscribed.includes(topic)).length,
         paused: policy.isPaused ? 1 : 0,
         conflicts: conflicts.filter((one) => one.topic === topic).length,
+        // `undeliveredCount` is null if it is unknown, and `status` is null before the partition's first fetch.
         waiting: sum(({ status, undeliveredCount }) =>
           undeliveredCount === null ? null : undeliveredCount + (status?.availableCount ?? 0),
         ),
@@ -145,7 +146,10 @@ function hasKnownStart({ summary, start }: SharePartitionView): boolean {
   return summary !== null || start.type === 'beginning'
 }
 
-/** Selects whole groups up to the partition limit. Groups with members come first, so that empty ones do not crowd them out. */
+/**
+ * Selects whole groups up to the partition limit. Groups with members come first, so that empty ones do not crowd them out, and then the
+ * smaller ones. It looks only at the first groups, up to LAG_SCAN_PARTITIONS_MAX partitions.
+ */
 export function selectWithinPartitionLimit<View extends { readonly members: readonly unknown[] }>(
   views: Iterable<View>,
   partitionsOf: (view: View) => number,

@@ -1,5 +1,5 @@
-// The Prometheus metrics of a node's own resources: its disk, journal, memory and background tasks, and the requests that it refuses or
-// delays to protect them.
+// The Prometheus metrics of a node's own resources: its disk, journal, memory and background tasks, and the requests and connections
+// that it delays or refuses to protect them. It also counts the logins and operations that authentication and ACLs refuse.
 
 import type { TaskTotals } from '../../base/async/task-scope.ts'
 import type { JournalStats } from '../../io/storage/journal/journal.ts'

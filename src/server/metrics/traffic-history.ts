@@ -1,5 +1,5 @@
 // The last hour of one broker's traffic, in total and for each topic, for the console's charts. Time is divided into steps of equal length,
-// and a ring buffer has the records and bytes of each step.
+// and a ring buffer has the records and bytes of each step. A topic gets a ring only while it has traffic, and the memory budget has room.
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Process } from '../../base/process.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
@@ -108,7 +108,7 @@ function trafficOf(counted: TopicCounters | undefined): Traffic {
 
 export const NO_TRAFFIC: Traffic = { recordsIn: 0, recordsOut: 0, bytesIn: 0, bytesOut: 0 }
 
-/** The closed steps and the one in progress. */
+/** The closed steps and the one in progress. Each slot of a ring has WIDTH numbers, one for each counter. */
 const SLOTS = TRAFFIC_HISTORY_STEPS + 1
 const WIDTH = TRAFFIC_COUNTERS.length
 

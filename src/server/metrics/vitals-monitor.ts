@@ -3,7 +3,8 @@
 // the disk is well and no peer asks, it does no I/O.
 //
 // A node is *sidelined* while it leaves its work to others, because its disk is much worse than theirs. The *witnesses* are the peers that
-// have reported their disk times for that comparison. A *probe* is a test of this node's own disk.
+// have reported their disk times for that comparison. A *probe* is a test of this node's own disk. Each tick gives the judge a reading of
+// the disk's meter. Only while the judge is suspicious does the node probe and ask, and the answers count at the following ticks.
 
 import { setTimerAfterIo } from '../../base/async/deadlines.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
@@ -35,9 +36,9 @@ interface VitalsMonitorOptions {
   readonly roundTripTimeoutMs: number
   readonly connectPeer: ConnectPeer
   readonly image: () => ClusterImage | null
-  /** Called when the node is sidelined or returns, and when its fault changes. */
+  /** Called when the node is sidelined or returns, and when its fault changes. node-server.ts passes this on to the broker. */
   readonly onChange: () => void
-  /** Called at every tick while the node is sidelined, unless it is recovering. */
+  /** Called at every tick while the node is sidelined, unless it is recovering. node-server.ts then lets the controller resign. */
   readonly whileBad: () => void
 }
 
@@ -46,6 +47,7 @@ export class VitalsMonitor {
   readonly #judge: DiskJudge
   readonly #loopDelays = new LoopDelays()
   readonly #witnesses = new Map<NodeId, DiskTimes>()
+  /** The peers with a request in flight or in the pause after one. `#isProbing` likewise includes the pause. */
   readonly #askedPeers = new Set<NodeId>()
   #isProbing = false
   #timer: Timer | null = null

@@ -58,7 +58,8 @@ export function addProblemSurvey(router: AuthorizingRouter, node: ProblemSurveyO
       const name = broker?.image.topics.get(topicId)?.name
       return name !== undefined && permissions.mayDescribe(name) ? name : null
     }
-    // A broker that has not registered looks like a controller, and must not pass the request on.
+    // A relayed request is meant for a controller, and gets none of the broker's findings. A broker that has not registered looks like a
+    // controller, and must not pass the request on.
     const ofBroker =
       measure === null || body.isRelayed
         ? []

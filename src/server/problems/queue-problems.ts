@@ -3,7 +3,8 @@
 //
 // A partition's `status` is its share partition's state, and is null before the first fetch. Its `backlog` is the measured lag. A `hold` is
 // a policy that keeps records back on purpose, such as a rate limit. A `pauseReason` is a limit of the partition that stops new deliveries,
-// such as too many locks. A `blockage` is any other reason why workers get none of the waiting records.
+// such as too many locks. A `blockage` is any other reason why workers get none of the waiting records. `undeliveredCount` is null if it is
+// unknown, and `idleMs`, the time without progress, is absent unless the leader has the share partition loaded.
 
 import { plural } from '../../base/display.ts'
 import type { SharePartitionProgress } from '../../broker/groups/share-progress.ts'

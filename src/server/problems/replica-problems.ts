@@ -1,5 +1,6 @@
 // Findings for `vltava cluster health`: the topics that would lose records, or refuse writes, after the loss of one broker although nobody
-// asked for that (ADR 66). Such a topic has fewer replicas than it should have, or a min.insync.replicas that needs all of them.
+// asked for that (ADR 66). Such a topic has fewer replicas than it should have, or a min.insync.replicas that needs all of them. The
+// settings that ask new topics for more replicas than there are brokers are reported too.
 
 import { groupBy } from '../../base/collections.ts'
 import {

@@ -89,7 +89,7 @@ type Open = (logIn: LogIn | undefined) => Promise<OpenedConnection>
  * its logs end.
  *
  * The nodes that cannot be reached, or belong to another cluster, are left out. A node's `copy` is a text if it could not be asked, and
- * says why.
+ * says why. `isUnasked` means that even the hello failed, so that its recoveries are unknown too.
  */
 export async function findRunningNodes(
   { transport: plain, clock, log, prepareLogIn, tls }: Asker,

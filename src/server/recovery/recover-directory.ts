@@ -1,7 +1,8 @@
 // `vltava cluster recover`: a forced recovery, which restarts a cluster that has lost its quorum from the data directory of one stopped
 // controller, the survivor (ADR 68). The survivor becomes the only voter, and whatever only the lost nodes had is given up. The steps are:
 // 1. Mark the directory as `unfinished`, with the new recovery id.
-// 2. On a standby, take the logs back to its point. Clear the flags that would keep a log whose end may be lost from leading.
+// 2. On a standby, take the logs back to its point, unless `latest` is set. Clear the flags that would keep a log whose end may be lost
+//    from leading.
 // 3. Replace the metadata. In the new metadata the node is no standby, so a repetition from here on keeps the logs as they are.
 // 4. Mark the directory as `unsorted`, which lets the node start. Its broker then assigns each old log, or sets it aside.
 //

@@ -24,8 +24,8 @@ const USE_LATEST =
   'then be incomplete, and groups and queues may skip records.'
 
 /**
- * First checks that the standby has a point, and that its disk still has all the records of that point: in the partition's log, or in a
- * copy that the standby has saved for the point.
+ * Plans the truncation, and changes nothing. It first checks that the standby has a point, and that its disk still has all the records of
+ * that point: in the partition's log, or in a copy that the standby has saved for the point.
  * @throws VltavaError INVALID_REQUEST if the standby has no point, or its disk has lost a part of it
  */
 export async function planRecoveryToPoint(

@@ -1,6 +1,6 @@
 // Reads the small files that settings and options name, such as secrets, certificates and config files, with a size limit. If one cannot be
-// read, the error says who this process is, and who owns the file or directory that stands in its way. Commands load this module too, so it
-// imports little.
+// read, the error says who this process is, and who owns the file or directory that stands in its way. The file also has the rules for the
+// text of password and token files. Commands load this module too, so it imports little.
 import {
   accessSync,
   closeSync,

@@ -130,7 +130,10 @@ export class ProviderKeys {
   }
 
   /**
-   * Returns the public key that verifies a token. It refreshes the keys if they are missing or old, or lack the token's key id (`kid`).
+   * Returns the public key that verifies a token. It refreshes the keys in three cases:
+   * - It has none. It waits for the result.
+   * - They are old, and no refresh has failed within the cooldown. After a failure in the outage window, it waits only briefly.
+   * - They lack the token's key id (`kid`), and no refresh has ended within the cooldown. It waits for the result.
    * Throws SASL_AUTHENTICATION_FAILED or LOGIN_UNAVAILABLE.
    */
   async find(...lookup: KeyLookupArguments): Promise<Key> {
