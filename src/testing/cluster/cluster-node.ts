@@ -177,7 +177,10 @@ export class ClusterNode {
     })
   }
 
-  /** Kills the node's process, unless it has already ended. Resolves when its files and sockets are closed. */
+  /**
+   * Kills the node's process, unless it has already ended. Resolves when its files and sockets are closed. `losePower` passes an
+   * `endStorage` that does nothing, because it has ended the storage already.
+   */
   async #terminate(
     run: NodeIncarnation & IncarnationState,
     endStorage = (): Promise<void> => this.storage.afterKill(),

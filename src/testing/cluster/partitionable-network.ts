@@ -1,4 +1,6 @@
 // Adds network partitions to the real or in-memory network of a test cluster. A host is a node, or all clients together.
+// `PartitionableNetwork` knows which hosts are cut off from each other. Each process connects and listens through a `KillableEndpoint`,
+// whose promises never settle once the process has exited. It wraps each connection in a `PartitionableChannel`, which holds the traffic.
 
 import { assert } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
@@ -237,7 +239,8 @@ class PartitionableChannel implements Channel {
   #deferredClose: (() => void) | null = null
   /** `closing`: the channel's user has called close() and will still get `onClose`. `gone`: it gets no more events. */
   #state: 'open' | 'closing' | 'gone' = 'open'
-  #isClosed = false
+  /** Whether the underlying channel has reported its close. That can come long after `#state` has become `gone`. */
+  #isUnderlyingClosed = false
 
   /** @param onClosed called once the channel is closed in both directions */
   constructor(channel: Channel, clock: Clock, onClosed: (channel: PartitionableChannel) => void) {
@@ -321,7 +324,7 @@ class PartitionableChannel implements Channel {
 
   /** Simulates a crash of the local process: it gets no more events, and the peer sees close code 1006. */
   closeOnProcessExit(): void {
-    if (this.#isClosed) return
+    if (this.#isUnderlyingClosed) return
     this.#state = 'gone'
     if (this.#isBlocked) this.#deferredClose = () => this.#channel.abort()
     else this.#abortNow()
@@ -360,8 +363,8 @@ class PartitionableChannel implements Channel {
   }
 
   #handleClose(reason: CloseReason): void {
-    if (this.#isClosed) return
-    this.#isClosed = true
+    if (this.#isUnderlyingClosed) return
+    this.#isUnderlyingClosed = true
     const shouldNotify = this.#state !== 'gone'
     this.#state = 'gone'
     if (shouldNotify) this.#handlers!.onClose(reason)

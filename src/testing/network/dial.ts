@@ -46,7 +46,11 @@ export class ConnectAttempt {
   readonly #process: NetworkProcess
   readonly #options: ConnectAttemptOptions
   readonly #timeoutTimer: Timer
-  /** `blocked`: the target is unreachable. `requested`: the upgrade request is in flight. `accepted`: its response is. */
+  /**
+   * The states in their order. `blocked`: the attempt waits for a change of the network. `handshake`: TCP's round trip runs, and ends in
+   * `blocked` again if the target is unreachable. `requested`: the upgrade request is in flight; if it is lost, the handshake starts again.
+   * `accepted`: its response is in flight. `finished`: the channel is open, or the attempt has failed or was abandoned.
+   */
   #state: 'blocked' | 'handshake' | 'requested' | 'accepted' | 'finished' = 'blocked'
   #handshakeTimer: Timer | null = null
   #targetProcess: NetworkProcess | null = null
@@ -107,7 +111,7 @@ export class ConnectAttempt {
   #onUpgradeRequestArrived(listener: SimulatedListener): void {
     const isLost = this.#options.route().forwardLink.blocked || listener.isClosed
     if (this.#state === 'finished') {
-      if (!isLost) this.#acceptAfterTimeout(listener)
+      if (!isLost) this.#acceptAbandoned(listener)
     } else if (isLost) {
       this.#retry()
     } else {
@@ -117,7 +121,7 @@ export class ConnectAttempt {
   }
 
   /** Handles a request that arrives after the connecting side gave up. The listener sees a channel that closes at once. */
-  #acceptAfterTimeout(listener: SimulatedListener): void {
+  #acceptAbandoned(listener: SimulatedListener): void {
     this.#options.context.counts.lateAccepts++
     const channel = this.#accept(listener)
     if (this.#process.isAlive) channel.abort()

@@ -2,6 +2,12 @@
 // `NetworkLink` between their machines sets the latency and bandwidth, and is *blocked* during a network partition. The `SendWindow` counts
 // the bytes that the source has sent and that are not acknowledged yet. `break` causes a *local* reset, which arrives even over a blocked
 // link.
+//
+// When a connection ends, the packets in flight and the target fare as follows:
+// - The source closes its socket, or `break` is called: a random prefix arrives, and then a reset.
+// - The source aborts: the same. But here, and with `break`, packets that await retransmission are all lost.
+// - The source loses power: a random prefix arrives, and no reset.
+// - The source gives up retransmitting: nothing arrives, and no reset.
 
 import type { Timer } from '../../base/clock.ts'
 import type { CloseReason } from '../../io/net/transport.ts'

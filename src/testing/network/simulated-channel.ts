@@ -114,8 +114,9 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
   #outgoingPipe!: Pipe
   #incomingPipe!: Pipe
   #handlers: ChannelHandlers | null = null
+  /** `closing` lasts from `close` until the peer's close frame or a timeout. `abort` and a reset lead straight to `closed`. */
   #state: 'opening' | 'open' | 'closing' | 'closed'
-  /** The close reason, until `onClose` has been called with it. */
+  /** The close reason, until `onClose` has been called with it. If the channel is not started yet, `start` makes up for that call. */
   #pendingCloseReason: CloseReason | null = null
   /** Set by `delayMessages`. It delays responses and notifications independently, so that each kind can overtake the other. */
   #lanes: MessageLanes | null = null
@@ -343,6 +344,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
     this.#closeTimer?.cancel()
   }
 
+  /** For a close that comes from the network: tells the owner at once. After its own `abort`, the owner is told from a timer instead. */
   #closeAndNotify(reason: CloseReason): void {
     const isOpening = this.#state === 'opening'
     this.#markClosed()

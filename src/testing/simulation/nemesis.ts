@@ -1,4 +1,5 @@
 // The nemesis (Jepsen's term) injects faults into a simulated cluster at random times, and heals each after a random delay.
+// The exceptions are the faults of clocks and of stored files, which stay. Healing a partition or a cut heals all blocked links.
 
 import type { Random } from '../../base/random.ts'
 import type { NodeId } from '../../model/ids.ts'

@@ -191,7 +191,8 @@ export function activeControllerImage(cluster: SimulatedCluster): ClusterImage |
 }
 
 /**
- * null if all nodes are ready, all ISRs are full and no reassignment is in progress. It inspects the nodes directly, and sends no requests.
+ * null if all nodes are ready, a controller is active, the expected topics exist, and every partition has a leader, a full ISR and no
+ * reassignment. It inspects the nodes directly, and sends no requests.
  */
 export function unhealthyReason(
   cluster: SimulatedCluster,

@@ -56,7 +56,10 @@ const OPERATIONS_NEEDING_SPACE: ReadonlySet<FileOperation['kind']> = new Set([
 ])
 const PREALLOCATED_FILE = `/${JOURNAL_FILE}`
 const SEGMENT_PATH_PATTERN = /\/topics\/.*\.log$/
-/** The share of operations other than fsync that take no virtual time, as if served by the page cache. */
+/**
+ * The share of operations other than fsync that take no virtual time, as if served by the page cache. The same share of those also
+ * completes without a timer.
+ */
 const ZERO_LATENCY_IO_PERCENT = 40
 
 export class SimulatedDisk {

@@ -85,7 +85,8 @@ export class ClusterSurvey {
 
   /**
    * The partitions that the subscribed workers have yet to reach or to read. A subscription's `owned` lists the assigned partitions of a
-   * group's worker, and is null for a queue's worker. `nextOffset` is null while the worker takes no records from the partition.
+   * group's worker, and is null for a queue's worker. `nextOffset` is null while the worker takes no records from the partition, and
+   * `nextOffsetOf` returns undefined if the worker does not own it.
    */
   *workerActivities(subscriptions: readonly Subscription[]): Iterable<Activity> {
     for (const { topic, broker, role } of this.ledPartitions()) {
@@ -104,7 +105,7 @@ export class ClusterSurvey {
         } else if ((nextOffsetOf(reader) ?? Number.POSITIVE_INFINITY) < role.bounds.lastStableOffset) {
           yield { what: `a worker of group ${group} has yet to read ${name}` }
         } else if (!readers.some((one) => one.group === group && nextOffsetOf(one) !== undefined)) {
-          // Either the group is rebalancing, or the owner runs in another process.
+          // Either the group is rebalancing, or the owner runs in another process. With a `progress`, the option `handlerWait` applies.
           yield { what: `no worker of group ${group} in this process owns ${name}`, progress: '' }
         }
       }

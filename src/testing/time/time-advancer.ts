@@ -154,7 +154,10 @@ class IdleWait {
     this.#handlerWaitMs = handlerWaitMs
   }
 
-  /** Resolves once the cluster is idle, with the listeners of the clients and of the brokers that serve. */
+  /**
+   * Resolves once the cluster is idle, with the listeners of the clients and of the brokers that serve. With `isBeforeCleanup`, it also
+   * waits until the followers know their leaders' high watermarks.
+   */
   async wait({ isBeforeCleanup = false } = {}): Promise<readonly SkipListener[]> {
     const { time, brokers } = this.#cluster
     const { clock } = time
