@@ -49,12 +49,12 @@ import {
   withValues,
 } from './value-paths.ts'
 
-/** The most places that a codec remembers, the most conversions in each, and the longest input of one. */
+/** The most places and computed fields that a codec remembers, the most conversions in each place, and the longest input of one. */
 const REMEMBERED_MAX = 256
 
 /**
  * Bounds the validations of one value. A round settles all parts at once, so a search needs about as many as one part has candidates. It
- * also bounds the parts that `findIgnored` tries, and the size of `steady`. Once that set is full, step 3 of the search repeats no trial.
+ * also bounds the parts that `findIgnored` tries.
  */
 const ROUNDS_MAX = 32
 
@@ -326,13 +326,13 @@ function* searchParts<Encoded extends { readonly length: number }>(
     if ((yield* mismatchesOf(stored)).paths.length > 0) throw refusal(needless, isGiven ? REMOVED : GENERATED)
   }
   const computed = parts.filter(({ path }) => valueAt(stored, path) === undefined)
-  const names = [...new Set(computed.map(({ path }) => path.at(-1)))].join()
-  if (names !== '' && !steady.has(names) && steady.size < ROUNDS_MAX) {
+  const names = computed.map(({ path }) => String(path.at(-1)))
+  if (!names.every((name) => steady.has(name))) {
     for (let i = 0; i < Math.min(REPEATS_MAX, REPEATED_BYTES_MAX / encoded.length); i++) {
       const { paths } = yield* mismatchesOf(stored)
       if (paths.length > 0) throw refusal(paths, GENERATED)
     }
-    steady.add(names)
+    for (const name of names) if (steady.size < REMEMBERED_MAX) steady.add(name)
   }
   const fromClock = findClockTimes(computed, givenLeaves, nowMs)
   if (fromClock.length > 0) throw refusal(fromClock, GENERATED)

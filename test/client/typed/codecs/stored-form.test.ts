@@ -208,6 +208,17 @@ describe.each([json, msgpack])('the values of a topic with %o', (format) => {
     for (let i = 0; i < 20; i++) expect(() => codec.encode({})).toThrow('anew for each reader')
   })
 
+  it('a random flag after 40 other computed fields -> refused too', () => {
+    const random = seededRandom(1)
+    const computed = (one: { n: number }) =>
+      one.n < 40 ? { [`f${one.n}`]: 'x' } : { lucky: random.below(10) === 0 }
+    const codec = formatOf(
+      format(z.strictObject({ n }).transform((one) => ({ ...one, ...computed(one) }))),
+    ).value
+    for (let i = 0; i < 40; i++) codec.encode({ n: i })
+    for (let i = 0; i < 20; i++) expect(() => codec.encode({ n: 40 })).toThrow('anew for each reader')
+  })
+
   it('a new name that was met for two fields -> it does not vouch for both', () => {
     const either = z.object({ a: name.optional(), b: name.optional() })
     const codec = formatOf(
