@@ -249,7 +249,7 @@ const NO_END = 'there is no option to stop at an offset or a time; use --exit-at
 
 /** Values of --from that kcat or rpk accept and Vltava does not, each with what to do instead. */
 const REFUSED_POSITIONS: readonly (readonly [RegExp, string])[] = [
-  [/^e@|^@?:.|^\d+[:-]\d+$|^@(?:-\w+|\d+|[\d-]+|[\d-]+T[\d:.]+Z):./, NO_END],
+  [/^@?:.|^\d+[:-]\d+$|^@(?:-\w+|\d+|[\d-]+|[\d-]+T[\d:.]+Z):./, NO_END],
   [/^\+\d+$/, 'no position counts from the beginning; give an offset, or -N for the last N records'],
   [/^stored$/, 'only a group has stored offsets; add --group <name>'],
   [/^(?:json|yaml|wide)$/, '-o says where to start; use --json or --format to choose the output'],
@@ -266,7 +266,7 @@ const STARTS: readonly (readonly [RegExp, string])[] = [
 
 /**
  * Parses the last value of --from, including the forms that only kcat and rpk have. In this order, it tries:
- * 1. kcat's `stored` and `s@<ms>`. kcat gives an end as a further value `e@<ms>`, which is refused beside `s@`.
+ * 1. kcat's `stored` and `s@<ms>`. kcat gives an end as a further value `e@<ms>`, which is refused.
  * 2. The forms in `STARTS`, such as `oldest` or `5:end`. The suffix `:end` sets `exitsAtEnd`.
  * 3. The forms in `REFUSED_POSITIONS`, which throw.
  * 4. Vltava's own forms.
@@ -275,12 +275,10 @@ export function parseReadRange(
   texts: readonly string[],
   { nowMs, hasGroup }: { readonly nowMs: number; readonly hasGroup: boolean },
 ): { readonly start: StartPosition; readonly exitsAtEnd: boolean } {
+  if (texts.some((one) => one.startsWith('e@'))) throw new UsageError(`--from e@: ${NO_END}`)
   const text = texts.at(-1) ?? 'beginning'
   if (text === 'stored' && hasGroup) return { start: 'beginning', exitsAtEnd: false }
-  if (/^s@\d{1,15}$/.test(text)) {
-    if (texts.some((one) => one.startsWith('e@'))) throw new UsageError(`--from e@: ${NO_END}`)
-    return { start: { timestampMs: Number(text.slice(2)) }, exitsAtEnd: false }
-  }
+  if (/^s@\d{1,15}$/.test(text)) return { start: { timestampMs: Number(text.slice(2)) }, exitsAtEnd: false }
   const start = text.replace(/^@?:end$|(?<=.):(?:end)?$/, '')
   // A date without a trailing `:` or `:end` is in Vltava's own form, and so in local time.
   const isForeign = start !== text || /^(?:oldest|newest|@-)/.test(text)

@@ -9,7 +9,7 @@ it.each([
   ...['beginning', 'END', '7', '-3', '@1h', '@1622505600', '@2026-12-10', '@2026-12-10T09:30'],
   ...['@2026-12-10 09:30:00Z', '@2026/12/10T09:30:00+01:00'],
 ])('our own position %s -> keeps its meaning', (text) => {
-  expect(parse('e@1', text)).toEqual({ start: parseFrom(text, NOW_MS), exitsAtEnd: false })
+  expect(parse('1', text)).toEqual({ start: parseFrom(text, NOW_MS), exitsAtEnd: false })
 })
 
 it.each([
@@ -31,3 +31,7 @@ it.each(['', ':', '@:', ':5', '1-5', '+2', '-3:end', '@1h:end', '@:-1h', 's@', '
   '%j -> refused',
   (text) => expect(() => parse(text)).toThrow(/^--from/),
 )
+
+it.each(['beginning', '5', 's@1'])("kcat's end before the start %s -> refused, not dropped", (start) => {
+  expect(() => parse('e@1', start)).toThrow(/^--from e@/)
+})
