@@ -232,7 +232,8 @@ export const RESTRICTED_IMPORTS: readonly {
   {
     from: 'cli',
     to: 'io/platform',
-    files: /^src\/cli\/((kafka-client|migrate|launch)\/|(gateway|records\/produce-input)\.ts$)/,
+    files:
+      /^src\/cli\/((kafka-client|migrate|launch)\/|(gateway|local\/broker-processes|records\/produce-input)\.ts$)/,
     reason:
       'only a migration, the local cluster and the gateway work without the client, and only a load tunes its heap',
   },
