@@ -283,7 +283,7 @@ export class NodeServer {
     return this.#context.roles.controller
   }
 
-  /** Whether the node is ready to serve requests, as GET /readyz reports it. Unlike that, it stays true while the broker is cut off. */
+  /** Whether the node is ready to serve requests, as GET /readyz reports it. Unlike that, it stays true while the broker is cut off or its disk has stalled. */
   get isReady(): boolean {
     return this.#stopping === null && readiness(this.#context).ready
   }
