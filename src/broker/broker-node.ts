@@ -219,6 +219,7 @@ export class BrokerNode {
       this.features.push(feature)
       return feature
     }
+    // The *clock check* says whether the wall clock can be trusted, so that a wrong clock makes retention delete nothing.
     // This feature gets no `FeatureContext`, because it creates the clock check that is part of one.
     this.maintenance = add(
       new LogMaintenance(scoped(hosting), remoteReaders.remoteReads, {
@@ -232,6 +233,7 @@ export class BrokerNode {
     const producerIds = new ProducerIdAllocator(context)
     this.producerIds = producerIds
     const verifier = new TransactionVerifier(context.peers)
+    // A replica whose lease has expired is *cut off*. The check makes it step aside, which ends the requests that are waiting at it.
     const onSteppedAside = (): void => this.#onRolesChanged()
     this.cutOffCheck = add(new CutOffCheck(own(), this.lease, this.metadataNotifier, onSteppedAside))
     const { groups, lagTrends } = add(groupsFeature(own(), verifier, lagMeter))
@@ -255,6 +257,7 @@ export class BrokerNode {
     this.keys = add(keysFeature(own(), { budget, indexes, leadership, shares, timers, jobErrors }, journal))
     add(jobsFeature({ ...own(), keys: this.keys, shares, inspector, listOffsets }))
     add(erasureFeature({ ...own(), jobErrors, letters }))
+    // A *cut* is unrelated to being cut off: it is one end offset for each partition, for a backup or a disaster recovery.
     add(cutFeature(own(), transactions))
     this.standby = add(standbyFeature(own()))
     this.remote = add(new RemoteStorage(own(), remoteReaders, { groups, timers, queueRetention: retention }))
@@ -373,6 +376,7 @@ export class BrokerNode {
     throw new VltavaError('BROKER_FENCED', `Broker ${this.nodeId} is starting.${why}`)
   }
 
+  /** Resolves when `image` has reached the metadata offset and its logs are created or deleted, or after the timeout. */
   readonly whenApplied: FeatureContext['whenApplied'] = async (offset, timeoutMs) => {
     const { clock } = this.environment
     const deadlineMs = clock.monotonicMs() + timeoutMs
@@ -380,6 +384,7 @@ export class BrokerNode {
     await this.registry.whenLogChangesApplied(offset, Math.max(0, deadlineMs - clock.monotonicMs()))
   }
 
+  /** Resolves to an applied image with every change that was committed before the call. */
   readonly freshImage: FeatureContext['freshImage'] = async () => {
     const timeout = { timeoutMs: this.settings.controllerRequestTimeoutMs }
     // describe-quorum is a linearizable read, so its offset includes every change that was committed before this call.

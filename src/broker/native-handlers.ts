@@ -1,5 +1,9 @@
 // Connects the APIs of Vltava's own protocol to the broker's request handlers: metadata, records and replication. A feature
 // registers the handlers of its APIs itself.
+//
+// `router.handle` takes an API, its *policy* and its handler. The policy checks the ACLs for one of the `ACTIONS`, and calls the handler
+// with `serve`. `perRequest` allows or denies a whole request. `perPartition` passes on only the allowed partitions, and responds for the
+// others with an error and the fields of its second argument. An API without a policy is open only to other nodes.
 
 import type { AnyApi } from '../formats/protocol/api.ts'
 import { addVoter, describeQuorum, describeStandbys, removeVoter } from '../formats/protocol/cluster-admin.ts'

@@ -34,7 +34,10 @@ export interface BrokerNodeOptions {
   readonly guard: SecurityServices
   readonly identity: BrokerIdentity
   readonly directory: LogDirectory
-  /** What the node finds out about its own disk and CPU time. */
+  /**
+   * What the node finds out about its own disk and CPU time. `sidelined` is null unless its disk is much worse than those of its peers, in
+   * which case the node gives up its leaderships and its places in the ISRs where it can.
+   */
   readonly vitals: { readonly report: Vitals; readonly sidelined: Vitals['sidelined'] }
   readonly metadataCheckpoint: MetadataCheckpoint
   /** On a standby (a node that copies every partition for disaster recovery), protects the records that a recovery would need. */
@@ -44,6 +47,7 @@ export interface BrokerNodeOptions {
   /** The controllers that the node's configuration lists. */
   readonly voters: readonly Omit<ControllerAddress, 'isVoter'>[]
   readonly connectPeer: ConnectPeer
+  /** Connects to a node through another node, for when the active controller cannot be reached directly. */
   readonly connectVia: ConnectViaRelay
   /**
    * Whether the broker writes the cluster id to the data directory. On a combined node only the controller does, because a node
@@ -79,7 +83,8 @@ interface PreviousRun {
   readonly cleanShutdown: boolean
   /**
    * Whether any log may be an old copy, as on a disk that was restored from a snapshot. That is so if the last run did not stop cleanly,
-   * because such a disk looks like one after a crash. It is also so if the last run stopped while `hasUnconfirmedLogs` was true.
+   * because such a disk looks like one after a crash. It is also so if the last run stopped with such a log that no other
+   * replica had vouched for yet (`hadUnconfirmedLogs`).
    */
   readonly mayBeRolledBack: boolean
   /** The latest committed metadata that the broker has seen. A controller that lacks it refuses the registration. */

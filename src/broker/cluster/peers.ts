@@ -71,6 +71,7 @@ export class Peers {
         this.toBroker(brokerId, api, body, { ...options, timeoutMs: grownMs, isAdaptive: false }),
       )
     }
+    // `timeoutMs` does not count the transfer time on a slow network. `limitMs` is a hard limit that does.
     const { timeoutMs, limitMs = Number.POSITIVE_INFINITY } = options
     const startedAtMs = clock.monotonicMs()
     return new Promise((resolve, reject) => {
@@ -157,6 +158,7 @@ export class Peers {
         partition,
         currentLeaderEpoch: partitionOf(this.#newestImage(), { topicId, partition })?.leaderEpoch ?? -1,
         batchesBytes: batch.length,
+        // True would say that an earlier batch of the same producer is still in flight.
         pipelined: false,
       }))
       const options = { timeoutMs: timeoutMs + RESPONSE_GRACE_MS, payload: led.map(({ batch }) => batch) }

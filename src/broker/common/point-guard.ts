@@ -24,6 +24,7 @@ interface File {
   remove(): Promise<void>
 }
 
+/** A log that may be copied, with `isCancelled`, which the copy polls. */
 type Source = Omit<Tail, 'offset'>
 type Partitions = Map<PartitionKey, PartitionPoint>
 
@@ -39,7 +40,7 @@ const HOLD_ALL: PointLimits = { startOffset: 0, lastStableOffset: 0, endOffset: 
 export class NextPoint {
   /** null until the cut has arrived. */
   partitions: Partitions | null = null
-  /** The partitions whose logs are not yet known to have reached the cut. */
+  /** The partitions whose logs are not yet known to have reached the cut. standby/point-keeper.ts removes each that has. */
   readonly awaited = new Set<PartitionKey>()
   /** Set if a log was repaired meanwhile. `store` then refuses the cut. */
   isVoid = false

@@ -31,11 +31,13 @@ import { mayHaveReplacedRecords } from '../upkeep/compaction-peers.ts'
 import type { LetterEraser, LetterPartition } from '../upkeep/letter-eraser.ts'
 import { mayHaveLostLetters } from '../upkeep/stored-letters.ts'
 
+/** The erased `key`, its partition, the `offset` of its marker, and the time of the erasure (`erasedAtMs`). */
 type Erasure = RequestOf<typeof checkErasedCopies>
 type CopiesResponse = ResponseOf<typeof checkErasedCopies>
 export type Copy = CopiesResponse['copies'][number]
 
 export interface ErasureContext extends FeatureContext {
+  /** Finds and removes the letters of erased records on this broker. Its `replicas` tracks which partitions have or had letters here. */
   readonly letters: LetterEraser
   readonly jobErrors: JobErrorEraser
 }
@@ -184,6 +186,7 @@ export class CopyCheck {
     { topicId, partition }: TopicPartition,
     { isReplica }: { readonly isReplica: boolean },
   ): Promise<string | null> {
+    // A file with records of any offset counts. Without `isReplica`, the partition's directory itself is stray.
     const offset = Number.POSITIVE_INFINITY
     return findStrayCopy(this.#context.directory, { topicId, partition, offset, isReplica })
   }
@@ -262,6 +265,7 @@ async function findLastCopy(
   const endOffset = index.log.logEndOffset
   if (startOffset >= endOffset) return null
   const page = await index.history({ keys: [key], startOffset, endOffset, limit: RECORDS_MAX })
+  // The key index does not cover the whole range now, so it could miss a copy.
   if (page === null || index.coveredBelow < endOffset) throw index.loadingError()
   let last: Offset | null = null
   for (const offset of page.offsets) {

@@ -68,6 +68,8 @@ export function erasureFeature(context: ErasureContext): BrokerFeature {
       router.handle(removeErasedCopies, async ({ body }) => {
         const topic = context.image().topics.get(body.topicId)
         if (topic === undefined) throw new VltavaError('UNKNOWN_TOPIC_ID')
+        // The topic's markers are about to be deleted. `settle` has this broker's erased *letters* (dead letters, replays and job results)
+        // removed, and resolves to why the markers are still needed, or to null.
         return { body: { reason: await context.letters.settle(topic) } }
       })
     },
@@ -185,6 +187,9 @@ class ErasureStatus {
     })
     if (isPending) return found.filter(({ reason }) => reason !== 'unreachable')
     if (found.length > 0) return found
+    // Erased timers and job errors are only replaced by newer records, and stay in the internal topics until compaction. So the brokers
+    // look for records that were replaced up to these times. A broker's `errorsUntilMs` is the time up to which its queues' states may have
+    // errors of the key, and is null if it has no queue to check.
     const withSkew = (timeMs: number): number => (Math.ceil(timeMs / CLOCK_SKEW_MS) + 1) * CLOCK_SKEW_MS
     const request = {
       timersUntilMs: withSkew(erasure.erasedAtMs),
@@ -254,6 +259,7 @@ async function checkBrokers(
  * difference whether an erasure, a deletion or a compaction removed the record.
  */
 function appliedBelow(hosted: Partition | null, { leaderEpoch }: Check): Offset {
+  // The confirmed epoch is the one in which this log is known to be a prefix of the leader's. Otherwise its offsets may mean other records.
   if (hosted === null || confirmedEpoch(hosted) !== leaderEpoch) return 0
   const { compaction, logStartOffset, localLogStartOffset } = hosted.log
   // A restore has yet to download older records.

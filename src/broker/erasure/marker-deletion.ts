@@ -65,6 +65,7 @@ export async function beforeRecordDeletion(
   const find = async (): Promise<HasMarkers> => {
     try {
       // Finding no marker proves something only if the index covers every offset of the range that can have one.
+      // The index has the records below `coveredBelow`, and no marker lies after `unerasedFrom`. The key null finds a marker of any key.
       const isCovered = keyIndex.coveredBelow >= Math.min(endOffset, keyIndex.unerasedFrom + 1)
       marker = await keyIndex.latestErasure(null, { startOffset: log.logStartOffset, endOffset })
       if (marker !== null) return 'yes'

@@ -80,6 +80,7 @@ export class ConsumerFetch implements FetchStrategy<Request, ConsumerPosition> {
   readonly waitingFetchBudget: WaitingFetchBudget
   readonly filteredReads: FilteredReads
   readonly #context: HostingContext
+  /** Runs the scans for hidden offsets one at a time, because no budget covers their memory. */
   readonly #scans = new ScanQueue()
   readonly #erasures = new ErasureLookup()
 
@@ -126,6 +127,7 @@ export class ConsumerFetch implements FetchStrategy<Request, ConsumerPosition> {
     return { ...result, scannedBytes: keyFilter.scannedBytes }
   }
 
+  /** Registers each partition of the request with the handler, along with the lists in which the fetch waits for its records. */
   addPartitions(request: Request, partitions: FetchPartitions<ConsumerPosition>): void {
     for (const position of request.partitions) {
       const role = partitions.isSession ? this.#servingReplica(position) : null
@@ -141,6 +143,7 @@ export class ConsumerFetch implements FetchStrategy<Request, ConsumerPosition> {
     return this.filteredReads.waitListsFor({ partition: hosted, filter, position })
   }
 
+  /** A cheap check that `read` would return no records and no error. It is false if in doubt. */
   isCaughtUp(position: ConsumerPosition): boolean {
     const { fetchOffset, currentLeaderEpoch, permissions } = position
     const leader = this.#find(position)?.readableReplica(false) ?? null
@@ -172,7 +175,8 @@ export class ConsumerFetch implements FetchStrategy<Request, ConsumerPosition> {
       const check = replica.checkPosition(position)
       if (position.keyFilter !== undefined) {
         const filtered = { partition, replica, filter: position.keyFilter, position }
-        // Any other position gets the same result as without a filter, below.
+        // A position below the log start may skip ahead if the deleted offsets are known to have had none of the keys. Any other unreadable
+        // position gets the same result as without a filter, below.
         if (check === null || this.filteredReads.maySkipToLogStart(filtered)) {
           const data = this.filteredReads.fetch(filtered, limit)
           return data instanceof Promise
@@ -189,6 +193,7 @@ export class ConsumerFetch implements FetchStrategy<Request, ConsumerPosition> {
       const { maxBytes, atLeastOneBatch } = limit
       const isolation = consumerBound(position.isolation)
       const request = { offset, isolation, maxBytes, atLeastOneBatch }
+      // In a topic with a key index, a key can be erased. `source` drops its records until the cleaner has removed them from the log.
       const source = unerased(replica, partition, this.#erasures)
       const read =
         position.isUnfiltered === true ? readSkippingEmptyBatches(source, request) : source.read(request)
@@ -248,6 +253,7 @@ export class ConsumerFetch implements FetchStrategy<Request, ConsumerPosition> {
     return { ...dataResult({ ...read, batches }), storedBytes: totalBytes(read.batches) }
   }
 
+  /** Whether the read that returned this data has left records that the consumer may read. */
   hasMore(position: ConsumerPosition, { batches, batchesBytes, bounds }: PartitionData): boolean {
     const { fetchOffset, isolation } = position
     if (batchesBytes > 0) return offsetAfter(batches) < bounds[consumerBound(isolation)]
@@ -287,6 +293,10 @@ export class ConsumerFetch implements FetchStrategy<Request, ConsumerPosition> {
     if (error !== null) counters.failedFetchRequests++
   }
 
+  /**
+   * The position from which the broker may push the next response without a new request. null if readable records are left: the consumer
+   * must then send its next fetch offset.
+   */
   positionAfter(position: ConsumerPosition, data: PartitionData): ConsumerPosition | null {
     if (this.hasMore(position, data)) return null
     const last = lastBatchOf(data.batches)

@@ -14,6 +14,9 @@
 //
 // Steps 1 to 4 are not async functions: a fetch served from memory completes synchronously, and memory that the budget grants must be taken
 // within its callback.
+//
+// `partitions.mustComplete` is true once the session has ended or its next request is waiting. A partition of a session stops being
+// `isActive` when it is removed, or when a response requires the fetcher to send a new fetch offset for it.
 
 import { totalBytes } from '../../base/bytes.ts'
 import { pendingUpdates, type SessionPartition } from '../../core/replication/fetch-session.ts'
@@ -242,6 +245,7 @@ class FetchOperation<Request extends FetchRequest, Position extends ReadPosition
       const read = strategy.read(partition.position, { maxBytes, atLeastOneBatch })
       taken.push(partition)
       reads.push(read)
+      // If `storedBytes` is set, it counts toward `minBytes` and `maxBytes` in place of the size of the returned batches.
       // The size of a file read is not known until it completes, so assume that it returns `maxBytes`.
       bytesLeft -= read instanceof Promise ? maxBytes : (read.storedBytes ?? read.batchesBytes)
       if (read instanceof Promise) fileBytes += Math.max(maxBytes, READ_MIN_BYTES)
@@ -291,6 +295,7 @@ class FetchOperation<Request extends FetchRequest, Position extends ReadPosition
       // Records, an error or a divergence always go into the response. Any other partition goes in only if it has news, such as a new high
       // watermark, or has had no response since a request last listed it.
       if (needsNewFetchOffset(result)) {
+        // `mustCompleteNow` marks a result that does not wait for `minBytes`, such as most errors, or records from the object store.
         isSatisfied ||= result.mustCompleteNow
         hasUnreadRecords ||= result.batchesBytes > 0 && strategy.hasMore(position, result)
       } else {

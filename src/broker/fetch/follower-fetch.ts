@@ -131,6 +131,7 @@ export class FollowerFetch implements FetchStrategy<Request, FollowerPosition> {
     for (const listed of request.partitions) {
       const position = this.#reportOffsets(listed, request)
       const { role, hosted } = position
+      // This stores the position for `read`. The two lists wake a waiting fetch when the log end or the high watermark moves.
       partitions.add(
         listed,
         position,
@@ -138,6 +139,7 @@ export class FollowerFetch implements FetchStrategy<Request, FollowerPosition> {
         hosted === null ? [] : [hosted.logEndWaiters, hosted.highWatermarkWaiters],
       )
     }
+    // By leaving a partition out, a follower confirms its last position there, so the loop reports the same flushed offset again.
     // An incremental fetch that omits a changed partition shows that the follower is alive, so it may rejoin the ISR (REP-39).
     const nowMs = request.receivedAtMs
     for (const { position } of partitions.takeChangedNotInRequest()) {

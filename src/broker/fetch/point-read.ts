@@ -120,6 +120,7 @@ export class PointRead {
     const { cpu } = this.#context.environment
     const { replica, tokenCheckResults, divergence } = requireReadyReplica(partition, request)
     const { log, bounds, truncations } = replica
+    // The last stable offset for read_committed, and otherwise the high watermark.
     const endOffset = bounds[consumerBound(request.isolation)]
     const committed = { offset: endOffset, leaderEpoch: log.epochs.epochAt(endOffset - 1) }
     const body = {
@@ -137,6 +138,7 @@ export class PointRead {
         definite: true,
       })
     }
+    // An erasure removes all earlier records of a key. This view of the log hides the erased records that the cleaner has yet to remove.
     const source = unerased(replica, partition, this.#erasures)
     const located = resolveStartOffset(source, request, endOffset)
     const firstOffset = typeof located === 'number' ? located : await located
@@ -191,6 +193,8 @@ function resolveStartOffset(
     const maxBytes = limit === 0 ? 0 : HIDDEN_SCAN_MAX_BYTES
     const range = { fromOffset: endOffset, untilOffset: 0, count: start.count }
     const walk = { ...range, isolation: consumerBound(isolation), maxBytes, waitsForStore }
+    // Not every offset is a record, so this walks backwards and counts records. If the walk stops early, each offset that it has not
+    // reached counts as one.
     return walkRecords(replica, walk).then((walked) => estimatedEnd(walk, walked))
   }
   if (waitsForStore !== true && hasOnlyRemoteFrom(log, 0)) throw requireRemoteReads(replica).wouldWait
@@ -239,6 +243,7 @@ async function readBatches(
       atLeastOneBatch,
       waitsForStore,
     })
+    // The consumer's view has no transaction markers or aborted records. Their offsets go to empty batches, or to the last visible one.
     const chunks = hasTransactionalBatch(read.batches) ? toConsumerView(read, { cpu }) : read.batches
     hiddenBytes += totalBytes(read.batches) - totalBytes(chunks)
     if (parts.length > 0 && totalBytes(chunks) > bytesLeft) break
@@ -338,6 +343,7 @@ function checkReplicaReady(
   partition: Partition,
   { currentLeaderEpoch, after, from, isolation }: TokenRequest,
 ): ReadyReplica | string {
+  // `true` means that a follower may serve the read too.
   const replica = partition.readableReplica(true) ?? partition.requireLeader()
   const { log, bounds, leaderEpoch } = replica
   const positions = from.type === 'place' ? [...after, from] : after
@@ -364,6 +370,7 @@ function checkReplicaReady(
   // The high watermark of a new leader may still be below acknowledged records (REP-32).
   if (leader?.isHighWatermarkCurrent === false && (from.type === 'last' || from.type === 'timestamp'))
     return 'It is a new leader, and has yet to learn how much is committed.'
+  // null for a valid position, an error code, or where the reader's history diverges. Codes other than OFFSET_OUT_OF_RANGE mean "not yet".
   const check = replica.checkPosition({ fetchOffset: start.offset, lastFetchedEpoch: start.leaderEpoch })
   if (check === null) return ready
   if (check === 'OFFSET_OUT_OF_RANGE')

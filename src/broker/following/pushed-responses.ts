@@ -5,6 +5,9 @@
 //
 // A request *lists* a partition when it sends the leader a fetch offset for it. The leader's fetch session remembers the other partitions.
 // Each request grants a *window*, the bytes that the leader may push until the next one. `StandingWindow` times that next request.
+//
+// A follower normally reports its log end and flushed offset in its next fetch. While the leader pushes, it reports them in a
+// *notification*, a message without a response.
 
 import { WakeTimer } from '../../base/async/deadlines.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -122,6 +125,7 @@ export class ContinuedFetches {
     const fetch = this.#fetches.get(key)
     if (fetch?.listed.role !== role) return
     fetch.isApplying = false
+    // The offsets that a fetch would report now, where `fetchOffset` is the log end; null while the partition cannot fetch.
     const position = role.nextFetch()
     if (position !== null && position.fetchOffset > fetch.reportedEndOffset)
       this.#options.onAppended(key, position.flushedOffset)
@@ -158,7 +162,9 @@ export class ContinuedFetches {
       return
     }
     fetch.nextOffset = response.continuesAt ?? fetch.nextOffset
+    // The series ends with a response that has no `continuesAt`, but has records, an error or a divergence.
     fetch.hasEnded = needsNewFetchOffset(response)
+    // `apply` returns true if it has started a write or a truncation. `onApplied` follows when that has finished.
     fetch.isApplying = operations.apply(fetch.key, state, toFetchResponse(response, batches))
     this.check(fetch.key)
   }
@@ -190,6 +196,7 @@ export class ContinuedFetches {
 function stateIfValid({ listed: { role, body }, nextOffset }: ContinuedFetch): FetchState | null {
   const state = buildFetchState(role, body.maxBytes)
   if (state === null || state.body.fetchOffset !== nextOffset) return null
+  // `damaged` says that the follower's log must stay out of the ISR, for example because it is partly corrupt.
   return state.body.logStartOffset === body.logStartOffset && state.body.damaged === body.damaged
     ? state
     : null
@@ -201,6 +208,7 @@ function canMerge(first: PartitionResponse, later: PartitionResponse): boolean {
     later.error === null &&
     later.diverging === null &&
     later.logStartOffset === first.logStartOffset &&
+    // Below these two offsets, the leader's compaction may have removed records and tombstones, respectively.
     later.compactedBelow === first.compactedBelow &&
     later.removedBelow === first.removedBelow
   )

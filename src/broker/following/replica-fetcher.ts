@@ -86,7 +86,11 @@ export class ReplicaFetcher implements LeaderFetcher, LeaderLiveness {
   /** Limits the replication traffic of reassignments. Shared by the fetchers of all leaders. */
   readonly #throttle: ReassignmentThrottle
   readonly #receiveBuffers: ReceiveBuffers
-  /** The follower's half of the fetch session. It knows what the leader remembers, and so which partitions a request must list. */
+  /**
+   * The follower's half of the fetch session. It knows what the leader remembers, and so which partitions a request must list. A partition
+   * is *active* while the leader has a valid fetch offset for it. `markForSending` asks for a request if the partition's fetch state (its
+   * offset and limits) has changed, and `markForResending` even if it has not. `markMaybeChanged` only has the next request check it.
+   */
   readonly #sessionReader = new FetchSessionReader<FetchState>({ id: FETCH_SESSION_ID, isSameFetchState })
   readonly #followerRoles = new Map<PartitionKey, FollowerRole>()
   /** The partitions whose last response said that commits wait for this follower. The throttle must not hold them back. */
@@ -181,6 +185,7 @@ export class ReplicaFetcher implements LeaderFetcher, LeaderLiveness {
     if (this.#sleeper.isStopped) return
     this.#sessionReader.markMaybeChanged(partition.key)
     if (this.#continued.has(partition.key)) this.#continued.check(partition.key)
+    // A standby may have kept records that the leader has deleted. Once it no longer needs them, only the next response removes them.
     // The fetch state may be the one that the leader has already answered, so an idle partition would get no response.
     else if (partition.follower?.logChanges.hasReleasedRecords)
       this.#sessionReader.markForResending(partition.key)
@@ -427,6 +432,7 @@ export class ReplicaFetcher implements LeaderFetcher, LeaderLiveness {
         counters.topic(role.topicId).replicationBytesIn += batches.length
         this.#throttle.charge(this.#toPartitionReplica(role), batches.length)
       }
+      // `continuesAt` means that the leader has itself advanced the fetch offset past these batches, so that it can push the next ones.
       // Both ways lead to `handleResponse` in partition/follower-role.ts, which appends the batches to the log.
       if (response.continuesAt !== undefined || this.#continued.has(key))
         this.#continued.receive(key, fetchState, { response, batches }, operations)

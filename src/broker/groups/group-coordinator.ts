@@ -4,6 +4,11 @@
 //
 // A share group is a queue. A marker is the batch that commits or aborts a transaction in one partition. Offsets that are committed in a
 // transaction are *pending*, or unstable, until its marker.
+//
+// `#shards.forKey` returns a group's shard, and throws unless this broker coordinates the group and has loaded it. A shard's `apply` runs
+// an operation at once, on an empty group if the name is unknown, and resolves when the group's state is replicated. `applyIfWritable`
+// first throws if the log cannot commit records now. `group.share` is null unless the group is a queue, and `requireExists` throws for a
+// queue too.
 
 import { NEVER, type PeriodicTask, type TaskRun } from '../../base/async/task-scope.ts'
 import { changedKeys } from '../../base/layered-map.ts'

@@ -1,6 +1,7 @@
 // The coordinator keeps a history of each group and queue for the console's charts: an hour of its lag and throughput, as a series of time
 // steps (`GroupSeries`). `GroupHistories` decides which groups have a history, within the memory budget `group_history`. The size of a
-// history depends on the group's *extent*: its topics, and the number of its partitions. Nothing here has I/O or timers.
+// history depends on the group's *extent*: its topics, and the number of its partitions. Nothing here has I/O or timers:
+// every 30 seconds, lag-trends.ts calls `choose`, measures the chosen groups, and so ends a step.
 import type { Clock } from '../../base/clock.ts'
 import type { ShareStateWrite } from '../../core/groups/share-states.ts'
 import type { GroupHistory, GroupHistoryStep } from '../../formats/protocol/surveys.ts'
@@ -118,6 +119,11 @@ export class GroupHistories {
   }
 }
 
+/**
+ * The figures of a step. `lag` is a group's lag or a queue's unfinished records, `lagMs` a group's highest time lag, and `backoff` a
+ * queue's records that wait for a retry, all at the end of the step. `added` and `finished` count a queue's offsets during the step, and
+ * `succeeded` and `failed` its attempts.
+ */
 const FIELDS = ['durationMs', 'lag', 'lagMs', 'backoff', 'added', 'finished', 'succeeded', 'failed'] as const
 
 /** One measurement of a group. null stands for unknown. */
@@ -151,6 +157,7 @@ export interface GroupExtent {
   readonly partitionCount: number
 }
 
+/** Totals since the series began. `uncountedWrites` counts the writes whose attempts are unknown. */
 type Counters = Pick<GroupHistory, 'succeeded' | 'failed' | 'uncountedWrites'>
 
 /**

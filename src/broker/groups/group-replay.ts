@@ -23,8 +23,13 @@ export class GroupReplay implements Replay {
   readonly groups = new Map<string, StoredGroup>()
   /** By producer id, the groups for which its open transaction wrote offsets. */
   readonly openTransactions = new Map<number, Set<string>>()
+  /**
+   * Takes the records outside transactions. It buffers the latest one of each key, and may not pass it to the callback until `flush`. So
+   * records of different keys can be applied out of order.
+   */
   readonly #plainRecords = new LatestValueReplay((bytes) => {
     const record = decodeRecord(bytes)
+    // A record of an unknown type decodes to null, and is skipped as in Kafka.
     if (record === null) return
     this.#update(record.groupId, (group) => group.replay(record, bytes.timestampMs))
     this.#forgetRestoredMembers(record)
@@ -70,6 +75,7 @@ export class GroupReplay implements Replay {
     else this.#addPendingOffsets(batch)
   }
 
+  /** Applies the buffered records. `groups` is complete only after this. */
   flush(): void {
     this.#plainRecords.flush()
   }

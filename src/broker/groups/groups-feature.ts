@@ -62,6 +62,8 @@ export function groupsFeature(
 // biome-ignore lint/complexity/noExcessiveLinesPerFunction: It is a table of APIs.
 function addGroupHandlers(router: AuthorizingRouter, groups: GroupCoordinator, trends: LagTrends): void {
   const { image, lagMeter } = groups.context
+  // Each entry is an API, its ACL policy and its handler. The policy runs first, unless the caller needs no authorization. `perRequest`
+  // allows or denies the whole request. In a `policy`, `check` returns the denial of its action or null, and `serve` calls the handler.
   const memberConnections = new WeakMap<Connection, MemberConnection>()
   router.handle(
     findCoordinator,

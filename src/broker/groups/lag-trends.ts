@@ -95,6 +95,7 @@ export class LagTrends {
     const groups = this.#groups
     const probe = probeGroup(await groups.viewOf(groupId), this.#partitionsCount)
     if (!probe.topics.every(isVisible)) return { history: null, absence: 'acls' }
+    // This begins a series if the group has none. It returns null if a new one does not fit into the budget.
     const series = groups.histories.open(groupId, probe)
     if (series === null) return { history: null, absence: 'budget' }
     if (![...series.topics].every(isVisible)) return { history: null, absence: 'acls' }
@@ -110,6 +111,8 @@ export class LagTrends {
    */
   async #measure(endsStep: boolean): Promise<void> {
     const { environment, lagMeter } = this.#context
+    // With `relay`, the meter also asks the leaders of the partitions that this broker does not lead. With `skipsAges`, they read no
+    // records, so the time lag may be missing.
     const measure = async (
       positions: Positions,
       { skipsAges }: { readonly skipsAges: boolean },
@@ -137,6 +140,8 @@ export class LagTrends {
    */
   #beginHistoryStep(): { readonly positions: Positions; end(lags: Lags): void } {
     const { histories } = this.#groups
+    // `choose` keeps the series that fit into the budget, groups with members first, and drops the others. The `extent` of each is the
+    // group's probe. `beginReading` returns the function that ends the step of a series with its reading.
     const chosen = histories.choose(
       Array.from(this.#groups.allGroups(), ({ groupId, hasMembers, view }) => ({
         groupId,
@@ -153,6 +158,7 @@ export class LagTrends {
           end += extent.positions.length
           endSteps[i]!(extent.read(lags.slice(end - extent.positions.length, end)))
         }
+        // A series may have dropped outdated topics, so the memory of all is added up again.
         histories.recount()
       },
     }
@@ -296,6 +302,7 @@ function probeQueue({ topics }: ShareGroupView): Probe {
   for (const { topic, topicId, partitions } of topics)
     for (const { partition, summary, storedInEpoch, start } of partitions) {
       partitionCount++
+      // `summary` is the stored progress of the partition, and null until it has some. Its `endOffset` is the first undelivered offset.
       if (summary === null) {
         // A partition that starts at the end has no jobs yet. Other starts become an offset only at the first fetch.
         if (start.type === 'beginning') positions.push({ topic, topicId, partition, offset: 0 })

@@ -1,5 +1,9 @@
 // The native protocol's handlers for queues at their coordinator: for workers, for operators, and for the partition leaders that load and
 // store the state of share partitions.
+//
+// A queue is a share group. `router.handle` takes an API, its *policy* and its handler. The policy runs first: `check` returns the denial
+// of its action on a resource, or null, and `serve` calls the handler. Other nodes and callers who need no authorization skip the policy.
+// An API without a policy is open only to other nodes.
 
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { type ResponseOf, toWireError } from '../../formats/protocol/api.ts'

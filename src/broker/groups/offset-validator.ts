@@ -123,6 +123,8 @@ export class OffsetValidator {
     request: OffsetCommitRequest,
     isTransactional: boolean,
   ): Promise<OffsetCommitRequest> {
+    // For each offset, this finds the partition's current leader epoch, and whether the offset is beyond the log's end. If `isConfirmed` is
+    // false, neither a replica nor the controller has vouched for that epoch, so it may be too low.
     const found = await this.#epochs.find(request.positions)
     // A plain commit that names no member is a reset. It does not continue from the old offset, so that one needs no validation.
     const isReset = request.member === null && !isTransactional
@@ -254,6 +256,7 @@ export class OffsetValidator {
   ): Promise<number> {
     const delaysMs = await Promise.all(
       offsets.map(async (stored) => {
+        // The leader reports its own epoch, its high watermark, and where the offset's epoch ends in its log; undefined if it is silent.
         const report = await this.#lookup.report(stored, epochOf(stored.committed))
         const isUnchanged = this.#stored(groupId, stored)?.committed === stored.committed
         if (report === undefined || !isUnchanged) return RETRY_MS

@@ -1,6 +1,9 @@
 // Measures the progress of queues for their descriptions and metrics. The coordinator has only the stored state of each share partition.
 // This file adds what the partitions' leaders know: the records that workers hold, why deliveries are paused or blocked, and how many
 // records have never been delivered.
+//
+// A *share partition* is one queue's state in one partition. Its view has the stored `summary`, which is null until a leader has written
+// one or an operator has reset it. Without a summary, `start` says where the queue will begin: at the beginning, at the end or at a time.
 
 import { settledWithin } from '../../base/async/waiting.ts'
 import type { Infer } from '../../base/schema.ts'
@@ -150,6 +153,7 @@ async function addUndeliveredCounts(groups: readonly Group[], { lagMeter }: Grou
   const measurements: Promise<void>[] = []
   for (let start = 0; start < measured.length; start += PARTITIONS_PER_REQUEST_MAX) {
     const chunk = measured.slice(start, start + PARTITIONS_PER_REQUEST_MAX)
+    // `relay` has the partitions of other brokers measured by their leaders. The age of the oldest record is measured too (`lagMs`).
     const request = { relay: true, skipsAges: false, positions: chunk.map(({ position }) => position) }
     measurements.push(
       lagMeter.measure(request).then((lags) => {
@@ -166,5 +170,6 @@ async function addUndeliveredCounts(groups: readonly Group[], { lagMeter }: Grou
 
 /** null if the leader has yet to choose the offset at which the queue starts. */
 function firstUndeliveredOffset({ status, start }: Progress): Offset | null {
+  // The status's `endOffset` is where the delivered records end, not where the log does.
   return status?.endOffset ?? (start.type === 'beginning' ? 0 : null)
 }

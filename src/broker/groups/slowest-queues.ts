@@ -33,6 +33,9 @@ export async function readSlowestQueues(
   const logsByTopic = groupBy(request.logs, ({ topic }) => topic)
   const retryLogs = request.logs.filter(({ topic }) => topic.startsWith('retry.'))
   const slowest = new Map<RequestedLog, QueueProgress | null>()
+  // `progressIn` computes from a queue's stored state the offset below which it has finished the log, and which requested offsets are
+  // `unfinished`. `withWorkers` adds whether a queue with workers waits for those. `slowerQueue` merges two results: it keeps the queue
+  // with the lower offset, and unites the lists of offsets. `share` is null unless the group is a queue.
   const read = (group: Group): void => {
     const { groupId, share } = group
     const add = (log: RequestedLog, progress: Omit<QueueProgress, 'groupId'>): void => {

@@ -168,6 +168,9 @@ interface Item extends JobItem {
 class PartitionAppend {
   readonly #context: KeyContext
   readonly #role: LeaderRole
+  /**
+   * The leader with its key index, which finds records by key or id; null if the topic has no index. An item's `search` is then null too.
+   */
   readonly #source: IndexedReplica | null
   readonly #deadlineMs: number
   readonly #results: ItemResult[] = []
@@ -272,6 +275,8 @@ class PartitionAppend {
     const { indexes, lookup, environment } = this.#context
     const deadlineMs = Math.min(this.#deadlineMs, environment.clock.monotonicMs() + INDEX_WAIT_MAX_MS)
     while (!source.index.isCurrent) await indexes.whenAdvanced(source.index, deadlineMs)
+    // `advance` searches the index up to its end, and sets the search's `original` and `latest` (the key's latest record). Just before the
+    // decision, `search.finish` covers the records that have arrived since. It returns false if that needs another `advance`.
     for (const item of items) item.search ??= new ItemSearch(source, item)
     await forEachConcurrently(items, LOOKUPS_IN_FLIGHT_MAX, (item) =>
       item.search!.advance(lookup).catch((thrown: unknown) => void this.#blocked.set(scopeOf(item), thrown)),
@@ -331,6 +336,7 @@ class PartitionAppend {
         async () => jobIds.idleQueueRefusal(item) ?? (await this.#unerasedDuplicate(item, original!)),
       )
     else {
+      // This returns null if the job is to be appended now. Otherwise the result is that of a new timer, or of a pending one with this id.
       const pending = jobIds.decideByTimer(item)?.then((result) => {
         this.#results[item.position] = result
       })
@@ -535,6 +541,7 @@ class PartitionAppend {
  */
 function mayBeNewWrite({ request: { key, isIdGenerated, job }, batch }: Item): boolean {
   if (key === null || isIdGenerated || isJobBatch(batch)) return false
+  // Only the job of a due timer has a `freeBelow`, the offset below which records with its id do not count.
   return job === undefined || (job.freeBelow === null && !job.isUntilFinished)
 }
 

@@ -115,6 +115,7 @@ export function batchResult(outcome: 'stored' | 'duplicate', batches: Uint8Array
     leaderEpoch: leaderEpochOf(batches, at),
     timestampMs: maxTimestampOf(batches, at),
     isFinal: false,
+    // The client puts a random *call number* into the base sequence. By the original's number, it recognizes its own earlier attempt.
     callNumber: outcome === 'duplicate' ? Math.max(-1, baseSequenceOf(batches, at)) : undefined,
   }
 }
@@ -221,6 +222,7 @@ export class ItemSearch {
     const range = { startOffset: this.#searchedBelow, endOffset: tail.endOffset }
     const withId = tail.latest(this.#idHash, range)
     if (withId !== null) {
+      // The index also lists every erasure marker under the fixed hash ANY_ERASURE, which tells a marker from a plain tombstone.
       const isMarker = isTombstone(withId) && tail.latest(ANY_ERASURE, rangeOf(withId)) !== null
       // The newest record with the id is an erasure marker and the item is a write, or the reverse. The original may lie before it.
       if (isMarker !== (this.#erasedKeyHash !== null)) return false

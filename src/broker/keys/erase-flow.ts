@@ -7,6 +7,10 @@
 // 4. Wait until they are in each standby's *point*, the consistent state to which a recovery goes back.
 //
 // If one of steps 2 to 4 fails, it reports the committed erasures as `unknown`, so that the client repeats them.
+//
+// A *queue* is a Kafka share group, and a *job* is one of its records. A `SharePartitionHost` runs one queue in one partition, at its
+// leader. Its `loaded.core` has the states of the jobs, once they are loaded. The *key index* of a partition finds the offsets of a key's
+// records.
 
 import { settledWithin } from '../../base/async/waiting.ts'
 import { concatBytes } from '../../base/bytes.ts'
@@ -51,11 +55,13 @@ export async function handleErase(
   const partitions = request.partitions.map((target) => ({
     ...target,
     items: target.items.map(({ key, id, callNumber }) => {
+      // By `id` the leader recognizes a retry, and by `callNumber` a client recognizes the marker of its own call.
       const batch = erasureMarker({ key, id, timestampMs, callNumber }, cpu)
       batches.push(batch)
       return { ...UNCONDITIONAL, key, batchBytes: batch.length }
     }),
   }))
+  // The markers are appended like any other records with keys. The last argument ends a partition's delayed records of these keys.
   return await handleAppend(context, { ...request, partitions }, concatBytes(batches), (target) =>
     timerErasure.endTimers(target, validateMarker),
   )
@@ -116,6 +122,7 @@ async function cancelJobsOfPartition(
   const index = registry.find(partitionKey(partition.topicId, partition.partition))?.keyIndex
   if (!index) return
   for (const host of shares.hostsOf(partition)) await cancelErasedJobs(host, index, erasures)
+  // This starts the removal of the stored error texts of erased jobs, which may quote their records.
   jobErrors.wake()
 }
 

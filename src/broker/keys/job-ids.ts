@@ -4,6 +4,9 @@
 //
 // A plain id has neither `unique` nor a delay. Any other job has a random send id, which tells a retry of the same send from another send.
 // A timer's `freeBelow` is the offset below which its id was free; a later record with that id makes the timer obsolete.
+//
+// A *queue* is a share group, and a *job* is a record for its workers. An *item* is what one append writes: a batch with one key and an id.
+// The *key index* finds the log's records by key and by id. An *erasure marker* in the log erases the earlier records of its key.
 
 import { equalBytes, toByteString } from '../../base/bytes.ts'
 import { stuckOffsets } from '../../core/queues/queue-progress.ts'
@@ -135,6 +138,8 @@ export class JobIds {
     if (items.length === 0) return
     const offsets = [...new Set(items.map(({ search }) => search!.original!.offset))]
     try {
+      // The coordinators know only what is stored, so the queues first store what they have finished in this partition. The poll then
+      // merges their reports into `progress`, null without a queue. Its `unfinished` has the offsets that any queue may still deliver.
       await this.#context.shares.storeChanges(this.#role)
       const [progress] = await pollSlowestQueues(this.#context, [this.#role], offsets)
       // Without a queue, the jobs wait for the first one.
@@ -143,6 +148,8 @@ export class JobIds {
       const { idleQueue } = progress ?? {}
       const named = new Set(idleQueue?.unfinished)
       for (const offset of offsets) this.#idleQueues.delete(offset)
+      // A stuck job is finished in one queue, and unfinished only in queues without workers. A new job with its id can be neither dropped,
+      // which the first queue would miss, nor stored, which would give the others the id twice. So it is refused.
       for (const offset of progress ? stuckOffsets(progress) : [])
         this.#idleQueues.set(offset, named.has(offset) ? idleQueue!.groupId : null)
     } catch (cause) {

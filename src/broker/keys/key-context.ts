@@ -1,5 +1,9 @@
 // The context, limits, checks and errors that the handlers of requests by key share, such as `append`, which writes with a condition or an
 // id, and `get-keys`, which reads the latest records of keys. They look keys up in the key index.
+//
+// The *key index* of a partition finds its records by key and by id. A *queue* is a share group, and a *job* is a record for its workers.
+// While an id is *taken*, another append with it is a duplicate. A *timer* is a record that waits in the internal timer topic until it is
+// due. An *erasure* removes all earlier records of a key.
 
 import type { WireError } from '../../formats/protocol/api.ts'
 import { partitionForKey } from '../../formats/record/key-partition.ts'
@@ -37,6 +41,7 @@ export interface KeyContext extends FeatureContext {
   readonly timers: TimerCoordinator
   /** Removes the stored error texts of erased jobs, which may quote their records. */
   readonly jobErrors: JobErrorEraser
+  /** `JobIds` in job-ids.ts creates the entries, and makes all changes to them. */
   readonly partitionJobs: WeakMap<LeaderRole, PartitionJobs>
 }
 

@@ -84,6 +84,9 @@ export function keysFeature(
           await handleErase(context, timerErasure, body),
         )
         const journaled = await journal(body, erased)
+        // `handleErase` has appended a *marker* for each key, a tombstone that erases its earlier records. The response now waits until the
+        // markers have reached the asynchronous copies that serve reads, and then each standby's *point*, to which a recovery there goes
+        // back.
         const replicated = await whenReadersHaveMarkers(context, body, journaled, deadlineMs)
         return { body: await whenPointsHaveMarkers(context, replicated, deadlineMs) }
       })
@@ -204,6 +207,8 @@ const getKeysPolicy: Policy<typeof getKeys> = policy(
     // Check again: an ACL may have been removed while the request was waiting.
     const currentAccessOf = accessByTopic(permissions, 'read')
     for (const entry of partitions) requireKeys(currentAccessOf(entry), entry.keys)
+    // `verdicts` says for each position of the client's consistency token whether the replica has it. Unless all are `met`, the result has
+    // no keys into which to merge the denials.
     const results = merge(served.body.partitions, (error) => ({ ...UNREAD_PARTITION, error })).map(
       (result, i) =>
         result.error === null && result.verdicts.every((verdict) => verdict === 'met')

@@ -65,12 +65,16 @@ export function createRemoteReaders(
 
 export class RemoteStorage implements BrokerFeature {
   readonly readers: RemoteReaders
+  /** Checks that this broker may rely on its store. Until it passes, nothing is uploaded or deleted. */
   readonly probe: StoreProbe
   /** Deletes the objects to which no remote log and no backup refers. */
   readonly collector: ObjectCollector
+  /** Runs the uploads and the retention of tiered partitions. */
   readonly tiering: TieringManager
   readonly restores: RestoreManager
+  /** Records missing or corrupt objects in the metadata, which makes the leader upload their records again. */
   readonly damage: DamageReporter
+  /** Confirms that the store has intact records before a replica deletes its own copy of them. */
   readonly copyGuard: LocalCopyGuard
   /** Looks for missing or corrupt objects in the background. */
   readonly checker: StoreChecker

@@ -41,6 +41,8 @@ export class RemovalChecks {
   }
 
   addHandlers(router: AuthorizingRouter): void {
+    // The checks can outlast a request. `poll` starts one unless an equal request has, and resolves to null if it is still running after a
+    // short wait. The controller then asks again.
     const verifications = new PolledCalls<KeptLog>(this.#context, 'replica-verification', CALLS_MAX)
     const searches = new PolledCalls<OffsetRange[]>(this.#context, 'last-copy-search', CALLS_MAX)
     router.handle(verifyReplica, async ({ body }) => ({
@@ -85,13 +87,14 @@ export class RemovalChecks {
   }: RequestOf<typeof findLastCopies>): Promise<OffsetRange[]> {
     const { registry, image, copyGuard } = this.#context
     const log = registry.find(partitionKey(topicId, partition))?.log
-    // A log that is not open may have anything, so all offsets that are damaged elsewhere count as last copies.
+    // A log that is not open may have anything, so all offsets that are damaged elsewhere count as last copies. The untrusted ranges
+    // are those whose objects the metadata lists as damaged or lost.
     if (log === undefined)
       return unionOf([
         ...kept.damaged,
         ...untrustedRanges(partitionOf(image(), { topicId, partition })?.remoteLog?.damage),
       ])
-    // Below its local start, the log that stays relies on the object store.
+    // Below its local start, the log that stays relies on the object store. So this checks the objects of those records.
     const damagedInStore = await copyGuard.damagedBelow(
       log,
       Math.min(kept.localStartOffset, log.logEndOffset),

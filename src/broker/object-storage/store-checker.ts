@@ -43,6 +43,7 @@ export class StoreChecker {
   readonly #context: StoreContext
   readonly #loop: TaskLoop
   readonly #startedAtMs: number
+  /** Despite their type, these pace the reads of the check. `reserve` returns how long an amount must wait to stay within a rate. */
   readonly #requests = new UploadPacer()
   readonly #bytes = new UploadPacer()
   #inputs = ''
@@ -98,6 +99,7 @@ export class StoreChecker {
       run.skip()
       return waitMs === NEVER ? NEVER : Math.min(waitMs, POLL_MAX_MS)
     }
+    // Each `get` and `head` on this store waits for the rate limits, and is retried.
     const store = withReadsThrough(await readyStore(context), (request, sizeBytes) =>
       this.retry(() => this.#pace(sizeBytes).then(request)),
     )
@@ -205,6 +207,7 @@ class CheckPass {
     const all = new Map<PartitionKey, TopicPartition>()
     const add = (target: TopicPartition): unknown => all.set(keyOf(target), target)
     for (const { topicId, partitions } of this.#image.topics.values())
+      // A range is the offsets of a partition that are in the store. Its manifest lists their objects, and is null if it has none.
       for (const { partition, remoteLog } of partitions)
         if (remoteLog?.range.manifest) add({ topicId, partition })
     for (const backup of this.#backups)
@@ -252,6 +255,8 @@ class CheckPass {
     // Use the newest image, because the objects of an older range may be garbage by now.
     const remoteLog = partitionOf(image(), target)?.remoteLog
     if (remoteLog?.source === null) {
+      // `check` resolves to the damaged offsets, or to null. `confirm` checks them again with the newest metadata, and records the damage
+      // that is still there.
       const ranges = (await check.check(remoteLog.range))?.ranges ?? []
       await this.#checker.retry(() => reporter.confirm(target, ranges))
       if (subtract(remoteLog.damage?.lost ?? [], ranges).length > 0)
@@ -297,6 +302,7 @@ class CheckPass {
     const findings = mergeFindings(before, found)
     this.#findings.set(backupId, findings)
     if (before?.hasMore) return
+    // An unmounted directory lacks every object, which is no damage. So this throws unless the store has this cluster's marker object.
     await this.#checker.retry(() => this.#context.damage.requireOwnStore())
     await this.#report({ type: 'backup-checked', backupId, findings, wholeSince: null })
   }

@@ -1,5 +1,7 @@
 // The problems that a broker reports about its object store, tiered history and backups. The last two follow from the metadata, so every
-// broker reports them. A store that is unusable is not among them, because the broker's survey reports it.
+// broker reports them. A store that is unusable is not among them: the client's health check reports it from the broker's `storeProblem`.
+//
+// `vltava cluster health` shows these findings. The `command` of one is the arguments of a `vltava` command that it suggests.
 
 import { operand, shellQuote } from '../../base/display.ts'
 import { type ClusterImage, isBrokerActive, type PartitionImage } from '../../core/metadata/cluster-image.ts'
@@ -19,6 +21,7 @@ export function* storeProblems(
   // A copy of a cluster has the same prefix in the store, and only one of the two may change it. `refusal` says why this one may not.
   const refusal = probe.ownership?.refusal ?? null
   if (refusal !== null) yield { code: 'object-store-not-owned', ...refusal }
+  // The probe tests the store with objects of its own, and the collector deletes those that are no longer needed. Either may be refused.
   const deletionRefusal = probe.deletionRefusal ?? collector.refused?.reason
   if (deletionRefusal !== undefined)
     yield {
@@ -123,9 +126,11 @@ export function* backupProblems({ backups }: ClusterImage): Iterable<NodeFinding
       message: `The latest backup, ${ended.backupId}, has failed: ${withoutPeriod(ended.progress.problem ?? 'no reason is known')}`,
       advice: 'Fix the cause, and make a new backup.',
       command: 'backup create',
+      // The quoted error may name any topic or group, so only a user with describe-configs on the cluster sees these texts.
       mayNameAnything: true,
     }
   const latest = all.findLast(({ status }) => status === 'complete')
+  // A complete backup has `omissions` if it left out records that could not be read.
   const omissions = latest?.manifest?.omissions
   if (omissions !== undefined)
     yield {

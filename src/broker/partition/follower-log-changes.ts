@@ -254,6 +254,11 @@ export class FollowerLogChanges {
     return Math.min(this.#stateMachine.logStartOffset, this.#log.logEndOffset)
   }
 
+  /**
+   * The offset to which this log has yet to advance its start; null if there is none. That is the leader's log start offset. A standby (a
+   * node that copies all partitions) stops at the start of its point, or at `#doubtfulBelow` if that is higher. On other brokers, the
+   * offsets from `pointGuard.limitsOf` limit nothing.
+   */
   get #pendingLogStartOffset(): Offset | null {
     if (!this.hasDeletedRecords) return null
     const log = {

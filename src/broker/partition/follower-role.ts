@@ -135,6 +135,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
       logChanges.onCompared(response.logStartOffset) // By sending records, the leader confirms that this log matches its own.
     // Set if the leader has the fetch offset only in the object store, so that this log must start again where an object ends.
     const localStart = logChanges.localStartFor(response)
+    // `checkRemovals` turns the response into `outdated` if the leader has compacted away tombstones or markers that this log still needs.
     const action = stateMachine.onFetchResponse(
       request,
       localStart === null
@@ -145,6 +146,8 @@ export class FollowerRole implements TopicPartition, WriteListener {
       this.#failureCount = 0
       replica.markReplicationProgress()
     }
+    // If this log must delete records to follow the leader's log start, this sets `frozenHighWatermark` to the earlier value, because the
+    // leader cannot check those records for divergence. `advanceLogStartAfter` deletes them after the action, and then ends the freeze.
     logChanges.checkLogStart(highWatermarkBefore)
     // The usual case: one append, whose end `logEndMoved` or `onWriteFailed` hears of. All other actions take the general path below.
     if (action.kind === 'append' && this.#isPlainAppend(action.batches)) {

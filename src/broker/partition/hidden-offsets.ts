@@ -1,6 +1,10 @@
 // Counts and skips the *hidden* offsets, which carry no record for a consumer: transaction markers, and records that were aborted,
 // compacted away or erased. No index has their number, so the batches are read where such gaps may be, within a budget. Offsets that were
 // not read count as records. `scanHiddenOffsets` counts them in a range, and `walkRecords` moves by a number of records.
+//
+// An *erasure* removes the earlier records of a key on request (ADR 100). A `Replica` reads a partition's log in one *role*, as its leader
+// or as a follower, and `hasEnded` once that role is over. `waitsForStore` lets its reads wait for records that are only in the object
+// store.
 
 import { totalBytes } from '../../base/bytes.ts'
 import { AbortedBatches } from '../../core/log/aborted-transactions.ts'
@@ -142,6 +146,7 @@ export function mayHaveGapsFrom(replica: Replica, offset: Offset): boolean {
   return (
     mayHideOffsetsFrom(replica, offset) ||
     offset < replica.log.compaction.compactedBelow ||
+    // Reads leave out erased records even while the log still has them.
     replica.hidesErasedFrom?.(offset) === true
   )
 }

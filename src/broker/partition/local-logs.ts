@@ -162,6 +162,7 @@ export class LocalLogs {
       await directory.closePartition(target)
       const log = await directory.openPartition(target, {
         create: true,
+        // The part of the log that is read from the object store; null if there is none, or if a restore downloads it instead.
         remoteRange: rangeInPlace(image.remoteLog),
         settings: this.settingsOf(topic).logSettings,
         observer: {
@@ -181,13 +182,17 @@ export class LocalLogs {
       // The coordinators' topics may use the reserve of a full disk. A queue frees space only if its progress can be stored, and the
       // transactions that block it can end (JOB-04).
       if (isWrittenOnlyByBrokers(topic.name)) log.grantDiskReserve('coordinator')
+      // If the log has shrunk, its checkpointed high watermark must follow, or new records would count as committed after a crash.
       await directory.lowerHighWatermark(key, log.logEndOffset)
       // On a standby, a log that ends before the point has lost records of that point, so the guard removes the point.
       if (log.logEndOffset < pointGuard.limitsOf(key).endOffset)
         await pointGuard.beforeDiscard(key, log.logEndOffset, 'a log has lost records')
+      // After an unclean start, the disk may be an old copy. If this broker is in the ELR, `conflicts` then marks the log as unconfirmed
+      // until it shares an ISR with another replica.
       this.#context.conflicts.onLogOpened(key, image)
       const stored = Math.min(directory.highWatermark(target) ?? 0, log.logEndOffset)
       // Only committed records are deleted, so the log start offset is a lower bound if the checkpointed high watermark is stale.
+      // On a standby, the log's end in the point (`committedEndOf`) is another lower bound. It is 0 without a point.
       const highWatermark = Math.max(stored, log.localLogStartOffset, pointGuard.committedEndOf(key))
       partition = new Partition(this.#context, log, highWatermark)
       if (log.health.mayHaveLostLastRecords || log.health.corruptRanges.length > 0)

@@ -139,6 +139,7 @@ export class PartitionRegistry {
     return this.areStartupLogsOpen ? this.#logs.offlineLogs : null
   }
 
+  /** The open logs that have corrupt records or a *gap*: records that are missing between the object store and the local log. */
   get damagedLogs(): readonly TopicPartition[] {
     return this.#logs.damagedLogs
   }
@@ -162,6 +163,7 @@ export class PartitionRegistry {
     return reports
   }
 
+  /** Tracks the partitions whose leader lacks records of another replica that are, or may be, committed. */
   get conflicts(): LogConflicts {
     return this.#context.conflicts
   }
@@ -221,6 +223,7 @@ export class PartitionRegistry {
     this.#scheduler.prioritize(key, priority)
     const waiters = this.#pendingPartitions.get(key) ?? new ThresholdWaiters(this.#context.environment.clock)
     this.#pendingPartitions.set(key, waiters)
+    // The value never reaches 1. Only `wakeAll`, `close` or the timeout ends the wait.
     return waiters.waitUntilReached(1, timeoutMs)
   }
 
@@ -251,8 +254,8 @@ export class PartitionRegistry {
     const changed = this.#markChangedPartitions(before, delta)
     const awaited: Promise<void>[] = []
     for (const key of [...removed, ...changed]) {
-      // Publishing this metadata image does not wait for disk I/O caused by an earlier image. At startup it waits only for logs
-      // that already exist on disk.
+      // Publishing this image waits for disk I/O of an earlier image only if the partition is already hosted. At startup it waits only for
+      // logs that already exist on disk.
       const isAwaited =
         before === EMPTY_IMAGE
           ? this.#unopenedStartupLogs.has(key)
@@ -336,6 +339,8 @@ export class PartitionRegistry {
       const assignment = this.#assignment(key)!
       this.#partitionsToDelete.delete(key)
       this.#outdatedPartitions.add(key)
+      // At startup, a log that was here and is gone goes offline if this broker is in the ISR or ELR, because an empty replica could be
+      // elected. It may be created again once the broker has left both.
       if (before === EMPTY_IMAGE) this.#logs.markOfflineIfMissing(key, assignment)
       else this.#logs.allowRecreateIfMissing(key, assignment)
       if (before === EMPTY_IMAGE && this.#logs.partitionsOnDisk.has(key)) this.#unopenedStartupLogs.add(key)
@@ -458,6 +463,9 @@ export class PartitionRegistry {
       this.#lateRoleChangeTimer.arm(environment.clock.monotonicMs() + LATE_ROLE_CHANGE_DEBOUNCE_MS)
   }
 
+  /**
+   * For a partition with records in the object store. `onPrepared` says that its log is now ready to lead, so its role is updated again.
+   */
   #remoteTargetState(partition: Partition, remoteLog: RemoteLog): RemoteTargetState {
     return {
       remoteLog,

@@ -285,7 +285,9 @@ export class Partition implements TopicPartition, RoleHost {
   async update(target: PartitionTargetState): Promise<void> {
     if (this.#isClosed) return
     const { image } = target
+    // `conflicts` tracks the cases in which a leader lacks records that may be committed. This drops those that the new metadata has ended.
     this.#context.conflicts.onImage(this.key, image)
+    // `keyPartition` is set if the topic has a key index.
     if (target.limits.keyPartition && this.keyIndex === null) {
       this.keyIndex = this.#context.keyIndexes.open(this.log, () => this.highWatermark)
       // Only a topic with a key index takes erasures, and a leader is the first replica to get one.
@@ -312,6 +314,10 @@ export class Partition implements TopicPartition, RoleHost {
     return this.#role?.isIdle ?? true
   }
 
+  /**
+   * Does the work that depends on time, such as finding followers that lag. After `lagCheck.tickUntilIdle`, the broker calls this
+   * periodically until the partition `isIdle`.
+   */
   tick(): void {
     this.leader?.stateMachine.lagTimeMaxChanged(this.#context.settings.replicaLagTimeMaxMs)
     this.#role?.tick()

@@ -77,6 +77,8 @@ export class RemoteReplica {
       mayDiverge:
         follower !== null && (!follower.stateMachine.matchesLeader || follower.stateMachine.isTruncating),
     }
+    // The result is the lowest of the high watermark, the end of the objects and their first damaged offset, or 0 with `mayDiverge`.
+    // `pointGuard` lowers it only on a standby (a node that copies all partitions), which keeps the records that a recovery would need.
     return localDeletableBelow(tiered, this.#context.pointGuard.limitsOf(key))
   }
 
@@ -170,9 +172,11 @@ class RemoteAlignment {
   /** Resolves to whether the replica can lead now. If not, its log is loaded from the store in the background. */
   async prepareToLead(): Promise<boolean> {
     const log = this.#log
+    // `source` is set while the partition is being restored from a backup. `arrivals` tells retention when records reached the leader.
     // Restored records arrive now. By their timestamps, retention might delete them as soon as they are back.
     if (this.#target().remoteLog.source !== null && log.arrivals.marks.length === 0)
       log.arrivals.markAllAsNew(this.#environment.clock.wallMs())
+    // `leaderPreparation` is null if there are no objects, or if the log continues them. `#loadLog` explains its other results.
     if (leaderPreparation(this.#target().remoteLog, log) !== null) {
       this.#startTask(
         'prepare-to-lead',

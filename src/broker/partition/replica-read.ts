@@ -351,6 +351,7 @@ export class ReadableFollower implements ReadableReplica {
       const detail = `This replica has got nothing from its leader, broker ${stateMachine.leaderId}, for a while; read from there.`
       return new VltavaError('OFFSET_NOT_AVAILABLE', detail)
     }
+    // A gap means that records are missing between the end of the object store's part of the log and the start of the local part.
     const lacksOffset = this.log.hasGap && offset < this.log.localLogStartOffset
     if (!stateMachine.matchesLeader || this.#isTruncating || lacksOffset || this.#mayLackErasures()) {
       const detail = `This replica has yet to bring its log in line with the one of its leader, broker ${stateMachine.leaderId}.`

@@ -1,4 +1,7 @@
 // Finds records by time in a log whose older part may be in the object store. That part is searched first, and then the local disk.
+//
+// The local part begins at `firstReadableOffset`. An *erased* record is one of a key whose removal was requested; it stays stored for a
+// while, but consumers must not get it. *Hidden* offsets carry no record for a consumer, as with markers and aborted records.
 
 import { batchSizeOf, nextOffsetOf } from '../../formats/record/batch-format.ts'
 import {
@@ -112,6 +115,7 @@ async function findCommittedTimestamp(replica: Replica, search: Search): Promise
     isolation: 'lastStableOffset',
     endOffset,
     maxBytes: HIDDEN_SCAN_MAX_BYTES,
+    // This budget applies once the scan has met a visible record, and so ends the scan there.
     maxBytesWithRecord: 1,
     waitsForStore: true,
   } as const

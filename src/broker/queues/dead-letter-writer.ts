@@ -129,11 +129,13 @@ export class DeadLetterWriter {
     const { environment, role } = this.#context
     while (!this.#tasks.isStopped) {
       if (offset < role.log.logStartOffset) return [null]
+      // This is null while the offset is not readable yet, or its batch has yet to be loaded in the background.
       const batch = this.#reader.batchAt(offset, this.#core.policy.isolation)
       if (batch === null) {
         await this.#tasks.sleep(READ_POLL_MS)
         continue
       }
+      // A run is consecutive offsets of the batch that either all have a record to deliver, or all have none, as in a gap from compaction.
       const { lastOffset, hasRecords } = batch.runAt(offset, maxRecords)
       if (hasRecords) return readRecords(batch.cut([{ firstOffset: offset, lastOffset }]), environment)
       return [losesRecordsOnlyToErasures(role) ? ERASED : null]

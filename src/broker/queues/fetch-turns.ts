@@ -23,7 +23,10 @@ export interface ParkedShareFetch {
    * Whether the fetch passes over as many records as watching members have been notified of. Otherwise those members would never get one.
    */
   readonly yieldsToNotified: boolean
-  /** Whether its `maxWaitMs` is over, so that it only waits for a load, a lease or a read. */
+  /**
+   * Whether its `maxWaitMs` is over, so that it only waits for a read of the log, for the load of the partition's state, or for a lease: a
+   * confirmed write of that state, which lets the leader deliver records for a short time.
+   */
   readonly isExpired: boolean
   /** How many records its member could start. */
   readonly slotCount: number
@@ -32,7 +35,7 @@ export interface ParkedShareFetch {
 }
 
 export class FetchTurns {
-  /** The members with a session at the partition. */
+  /** The members with a session at the partition. Each session adds and removes its own member (member-session.ts). */
   readonly members: Set<MemberDemand> = new Set()
   readonly #clock: Clock
   readonly #deliverableCount: () => number
@@ -43,6 +46,7 @@ export class FetchTurns {
   /** The number of watching fetches that have completed, and whose members are expected to acquire. */
   #notifiedCount = 0
 
+  /** @param deliverableCount returns an upper bound of the records that members could acquire now, which the held permits limit too */
   constructor(clock: Clock, deliverableCount: () => number) {
     this.#clock = clock
     this.#deliverableCount = deliverableCount

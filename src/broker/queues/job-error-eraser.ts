@@ -45,6 +45,7 @@ export class JobErrorEraser {
     this.#inspector = inspector
     const task = { name: 'job-error-erasure', onError: 'fatal', isCleanup: true } as const
     this.#loop = context.tasks.whenWoken(task, (run) => this.#checkAll(run))
+    // Only for test clusters that skip time: `flush` starts a pass that would otherwise wait for its interval.
     context.tasks.listenToSkips({
       flush: () => {
         if (!this.#hasFailed && this.#findUnchecked().length > 0) this.#loop.wake()
@@ -111,6 +112,7 @@ export class JobErrorEraser {
       const id = { groupId, topicId: role.topicId, partition: role.partition }
       const view = await viewIfExists(this.#context, id)
       if (view === null) continue
+      // `current` is the queue's state in this leader's memory, and `stored()` the one at its coordinator, which may lag behind.
       const gone = await this.#findErasedRanges(
         role,
         [view.current, view.stored()].flatMap(offsetsWithErrors),

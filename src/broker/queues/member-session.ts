@@ -88,6 +88,7 @@ export class MemberSession {
   /** Takes over the locks of the member's earlier session, if there is one. */
   start(earlier: MemberSession | undefined): void {
     if (earlier !== undefined) {
+      // A host's `endError` is null while it serves, and afterwards says why it has ended.
       for (const host of earlier.#hosts) if (host.endError === null) this.#attach(host)
       earlier.#end(null)
     }
@@ -114,12 +115,15 @@ export class MemberSession {
       const partition = partitions[(first + i) % partitions.length]!
       try {
         const { host, sessionWrite } = this.#attachmentFor(partition)
+        // `fetchWrite` is the number of the host's next state write. Records go out only shortly after a confirmed write, so that a deposed
+        // leader stops delivering. If the last write is too old, the fetch waits for this one.
         targets.push({ request: partition, host, sessionWrite, fetchWrite: host.onFetch(request.priority) })
       } catch (thrown) {
         failed.push(failedPartition(partition, toPartitionError(thrown)))
       }
     }
     return new Promise((resolve) => {
+      // `deliveryWrites` store the deliveries of a queue that persists them. If one fails, its partition in `result` becomes an error.
       const onComplete = (result: ShareFetchResult, deliveryWrites: readonly Promise<void>[]): void => {
         this.#fetches.delete(fetch)
         const finish = (): ShareFetchResult => {

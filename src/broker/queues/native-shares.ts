@@ -3,6 +3,9 @@
 //
 // A *session* is the state of one member at this broker, with the locks on the jobs that it holds. It belongs to one connection, so an
 // acknowledgement from another connection finds no locks.
+//
+// A `policy` authorizes a request before its handler runs. Its `check` tests the policy's action on a target and returns the denial or
+// null, and its `serve` calls the handler. The APIs without a policy are open only to other nodes.
 
 import { totalBytes } from '../../base/bytes.ts'
 import { lengthOf } from '../../core/queues/record-ranges.ts'
@@ -51,6 +54,7 @@ export function addShareHandlers(router: AuthorizingRouter, context: JobsContext
     shareAcknowledge,
     policy(ACTIONS.consumeInGroup, async ({ body, check, permissions, serve }) => {
       throwIfDenied(check(body.groupId))
+      // Only the acknowledgements of readable topics are served. `merge` puts the denials of the others back in request order.
       const { allowed, merge } = authorizeEntriesByTopic(
         (topic) => ACTIONS.readTopic.check(permissions, topic),
         body.acknowledgements,
@@ -172,10 +176,12 @@ async function handleShareFetch(
     mode: 'cut' as const,
   }
   // A member that has reconnected has given up its locks, though the broker may not have seen its old connection close.
+  // `release` frees those jobs, and counts their deliveries as attempts.
   const earlier = shares.find(body)
   if (earlier?.connection !== connection) earlier?.close('release')
   const session = shares.open(body, connection)
   session.onCancelled ??= (jobs) => void connection.notify(jobsCancelled, jobs)
+  // This ends the window of the previous fetch. `fetchesInFlight` serves to measure the round trip, and null grants no window.
   const requestNumber = session.window.onRequest(body.fetchesInFlight ?? null)
   const first = toResponse(session, await session.fetch(request, response))
   // Push only if this fetch has granted a window, and no later fetch has replaced it.
@@ -200,6 +206,7 @@ async function handleShareFetch(
   }
   return {
     ...first,
+    // `window.run` calls its callback again and again, with pauses, until that resolves to false or the window ends.
     push: (send) =>
       session.window.run(
         requestNumber,

@@ -6,6 +6,10 @@
 //
 // A slot is a member's capacity to start one more job. Spare permits are those beyond the free slots. With them, the next job can start
 // without waiting for a write.
+//
+// A *queue* is a share group, and a *job* is one of its records. The *core* is the share partition's state in memory, which decides what is
+// delivered. With order by key, it has an `order`, which lets only the oldest unfinished record of each key go out. The context's `turns`
+// has the fetches that are *parked*, which means that they wait for records.
 
 import { WakeTimer } from '../../base/async/deadlines.ts'
 import type { ConfigMap } from '../../core/metadata/settings/topic-configs.ts'
@@ -141,6 +145,7 @@ export class QueueControls {
   /** Takes the permits that a write's response has granted. Call it once the core has the policy of that response. */
   onWriteConfirmed(grant: PermitGrant | undefined): void {
     this.#confirmedAtMs = this.#nowMs
+    // This frees the keys of the finished records that the write has stored.
     this.#core.order?.onWriteConfirmed()
     if (grant !== undefined) this.#permits?.onGrant(grant, this.#confirmedAtMs)
     this.#followPolicy()

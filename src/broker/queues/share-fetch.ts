@@ -159,6 +159,7 @@ export class ShareFetch implements ParkedShareFetch {
     this.#results = failed
     this.#arrivedAtMs = this.#clock.monotonicMs()
     this.#firstPosition = options.rotation.first
+    // The member's fetches may pass over their first partition only for a limited time, so that it does get its turn.
     this.#keepsOrder = !options.rotation.mayPassOver(this.#arrivedAtMs)
     this.isExpired = request.maxWaitMs <= 0
     this.isWatching = request.maxRecords <= 0
@@ -289,6 +290,8 @@ export class ShareFetch implements ParkedShareFetch {
     let leftCount = slotCount
     for (const { host } of targets) {
       if (host.controls?.isLimited) {
+        // `onSlotsOffered` requests permits, and returns the slots that this partition's ready records leave for the later partitions. It
+        // returns Infinity if a limit is reached, so that all of those request permits too.
         if (slotCount > 0) leftCount = host.controls.onSlotsOffered(leftCount)
         if (!this.isPush) host.turns.stopExpecting(demand)
         if (host.controls.readyCount > 0) host.onChange()
@@ -429,6 +432,7 @@ export class ShareFetch implements ParkedShareFetch {
     // Kafka's consumers are sent whole batches, so each smaller share would be another copy.
     if (mode !== 'cut' || maxRecords === 1 || members.size === 1) return maxRecords
     let waitingCount = 0
+    // `burstCount` is the number of deliverable records, or Infinity if they would use up the partition's locks.
     for (const { host } of ready) waitingCount += host.burstCount
     if (waitingCount <= 1 || waitingCount >= maxRecords * members.size) return maxRecords
     return Math.min(maxRecords, fairShare(demand, members, waitingCount, nowMs))

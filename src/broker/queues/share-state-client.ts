@@ -1,5 +1,8 @@
 // A partition's leader delivers the jobs of a queue, but the queue's group coordinator stores their state (the share partition). With this
 // file the leader loads that state, or begins one, and writes its changes. Writes to the same broker share a request.
+//
+// Each load begins a new *state epoch*. A write names its epoch, so the coordinator refuses the writes that belong to earlier loads. A
+// committed write thus proves that the epoch was current, and gives the leader a *lease*: a short time in which it may deliver jobs.
 
 import { fromWireError, type RequestOf, type ResponseOf } from '../../formats/protocol/api.ts'
 import { loadShareState, writeShareState } from '../../formats/protocol/peer/queues.ts'
@@ -35,6 +38,7 @@ export class ShareStateClient {
   readonly #peers: Peers
   readonly #timeout: PeerRequestOptions
   readonly #writes: PeerRequestBatcher<ShareStateWrite, WriteResult>
+  /** Numbers the loads, so that the coordinator can refuse one that a later load of the same leader epoch has overtaken. */
   #loadCount = 0
 
   constructor(peers: Peers, commitTimeoutMs: number) {
@@ -69,6 +73,7 @@ export class ShareStateClient {
   async check(
     write: SharePartitionId & Pick<ShareStateWrite, 'stateEpoch' | 'attempts'>,
   ): Promise<QueuePolicy> {
+    // A check stores nothing. Its `attempts` only reports the delivery attempts that have ended, for the queue's statistics.
     return (await this.write({ ...write, sequence: 0, state: null, isCheck: true })).policy
   }
 }

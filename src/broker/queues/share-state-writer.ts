@@ -51,6 +51,7 @@ export class ShareStateWriter implements PartitionWriter {
   /** Why the last write failed; null if it succeeded. */
   lastError: VltavaError | null = null
   readonly #context: HostContext
+  /** The share partition's state in memory: which records are available, locked or finished. */
   readonly #core: SharePartition
   readonly #stateEpoch: number
   readonly #onWriteStarted: () => PermitReport | undefined
@@ -188,6 +189,7 @@ export class ShareStateWriter implements PartitionWriter {
     this.#stopError = error
     for (const { result } of this.#inFlight) result.resolve(error)
     const result = this.#next?.result
+    // `remove` returns whether this writer had a delayed write.
     if (!this.#sharedWrites.remove(this)) result?.resolve(error)
     else
       this.#send(++this.#sequence, this.#snapshot(), false).then(
@@ -232,6 +234,7 @@ export class ShareStateWriter implements PartitionWriter {
     const { environment, role } = this.#context
     const { leaderEpoch, log } = role
     const core = this.#core
+    // `history` says what became of past jobs, for lookups of their status. The epochs let a later load find where the log has diverged.
     return this.#patcher.next(
       { ...core.stateToStore, history: core.history.state, leaderEpoch, epochs: log.epochs.entries },
       snapshotContextOf(environment),
@@ -255,6 +258,7 @@ export class ShareStateWriter implements PartitionWriter {
       state,
       mayWait,
       permits: this.#onWriteStarted(),
+      // The numbers of attempts that have succeeded and failed since this leader loaded the state.
       attempts: { ...this.#core.attempts },
     })
   }

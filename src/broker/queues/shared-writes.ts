@@ -16,9 +16,11 @@ const RENEWAL_INTERVAL_MS = 400
 const RENEWED_PARTITIONS_MAX = 64
 
 export interface PartitionWriter {
+  /** Starts a write of the partition's state, now or after the one in flight, even if nothing has changed. */
   requestWrite(): void
-  /** Like `requestWrite`, for a write that nobody is in a hurry for. */
+  /** Like `requestWrite`, for a write that nobody is in a hurry for. The coordinator may hold it briefly. */
   joinWrite(): void
+  /** Resolves once all changes so far are stored, or their write has failed. It starts a write unless one has taken them already. */
   whenStored(): Promise<unknown>
   /** Starts a write unless one is pending, or has begun since that time. */
   renewLeaseBefore(timeMs: number): void
@@ -38,7 +40,7 @@ export class SharedWrites {
   constructor(clock: Clock, onEmpty: () => void) {
     this.#clock = clock
     this.#onEmpty = onEmpty
-    // In a test cluster, `whenIdle` would wait out each delay.
+    // Only the clock of a test cluster can skip time. There, `whenIdle` would wait out each delay.
     this.#mayDelay = timeSkipsOf(clock) === undefined
     this.#timer = new WakeTimer(clock, () => this.startDelayed())
   }

@@ -118,6 +118,7 @@ function topicMetadata(topic: TopicImage, defaults: TopicDefaults): TopicMetadat
   }
 }
 
+/** The replication factor that the partition will have once its changes have ended, if that differs from its present one. */
 function targetFactor(
   topic: TopicImage,
   partition: PartitionImage,
@@ -136,8 +137,10 @@ function configsMetadata(
   { overrides, configs }: TopicImage,
   defaults: TopicDefaults,
 ): TopicMetadata['configs'] {
+  // `own` has the configs that were set on the topic itself, and `configs` lays those over the cluster's defaults.
   const own = ownConfigs(overrides, defaults)
   const sent = [...configs].filter(([name]) => own.has(name) || PRODUCER_CONFIGS.includes(name))
+  // The old default is seven days. It applies to a topic with the policy `delete` whose `configs` have no retention.ms.
   if (expiresByOldDefault(configs)) sent.push(['retention.ms', valueIfMissing('retention.ms')])
   return sent.map(([name, value]) => ({
     ...configMetadata(name, own.get(name) ?? value),
@@ -176,6 +179,7 @@ export const metadataPolicy: Policy<typeof clusterMetadata> = policy(
     const listed = served.topics.filter(({ name }) => body.topics !== null || permissions.mayDescribe(name))
     const topics = listed.map((topic) => {
       const { name, configs } = topic
+      // This allows more than `mayDescribe`: for example, a client finds its coordinator through the leaders of an internal topic.
       if (!permissions.maySeeLeaders(name))
         return { error: check(name), name, topicId: null, configs: [], partitions: [] }
       if (permissions.may('describe-configs', 'topic', name)) return topic
@@ -463,6 +467,7 @@ export class StalledClients {
    */
   update(): void {
     const { vitals, guard } = this.#context
+    // A broker is sidelined while it leaves its work to others because of its disk.
     const isStalled = vitals.sidelined?.fault === 'stalled'
     const before = this.#dutiesMin
     this.#dutiesMin = isStalled ? Math.min(before ?? Number.POSITIVE_INFINITY, this.#countDuties()) : null

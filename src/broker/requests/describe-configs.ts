@@ -1,4 +1,8 @@
 // Describes the configs of a topic, a group, this broker or all brokers: each value, its default, and where it comes from.
+//
+// A topic's *overrides* are the configs that are set on the topic itself. A *topic default* is a broker setting such as
+// `log.retention.hours`, and its *target* is the topic config that it stands in for, here `retention.ms`. Its source is `all-brokers` if it
+// is set dynamically, which takes precedence, or `node` if the brokers' own configurations agree on it (`staticTopicDefaults`).
 import { type ClusterImage, mayTakeReplicas, topicNamed } from '../../core/metadata/cluster-image.ts'
 import { allowedValues, type TopicSetting } from '../../core/metadata/settings/config-values.ts'
 import type { CurrentSettings } from '../../core/metadata/settings/current-settings.ts'
@@ -86,8 +90,10 @@ export function topicConfigEntries(
   storedOverrides: ReadonlyMap<string, string>,
   defaults: TopicDefaults,
 ): Response['configs'] {
+  // A topic may store a placeholder for the default retention.ms. `ownConfigs` hides it, unless the cluster has a default of its own.
   const overrides = ownConfigs(storedOverrides, defaults)
   const names = Object.keys(TOPIC_SETTINGS) as TopicSettingName[]
+  // These are the cluster's defaults, except that a topic with `key.index` adjusts those for retention and compaction.
   const defaultValues = inheritedConfigs(clusterDefaultConfigs(defaults), overrides)
   return names.toSorted().flatMap((setting) => {
     const row: TopicSetting = TOPIC_SETTINGS[setting]
@@ -129,6 +135,7 @@ export function groupConfigsPage(
 /** Any group can be described, because its configs may be set before it exists. */
 function describeGroupConfigs({ image, currentSettings }: NodeConfigSources, groupId: string): Response {
   const stored = image.groupConfigs.get(checkGroupId(groupId))
+  // The controller's settings give the minimum and maximum of some group configs.
   const bounds = currentSettings.forComponent('controller')
   const listed = Object.keys(GROUP_CONFIGS).filter(
     (name) => !GROUP_CONFIGS[name]!.isHidden || stored?.has(name),
@@ -183,6 +190,7 @@ function topicDefaultEntry(image: ClusterImage, name: TopicDefaultName): ConfigE
     target === 'replication.factor'
       ? builtInReplicationFactor([...image.brokers.values()].filter(mayTakeReplicas).length)
       : setting.default
+  // Several broker settings can have the same target. As in Kafka, only one of them shows the built-in default (`hasBuiltInValue`).
   const defaultValue = image.staticTopicDefaults.get(name) ?? (hasBuiltInValue ? String(builtIn) : '')
   return {
     name,
@@ -198,6 +206,7 @@ function topicDefaultEntry(image: ClusterImage, name: TopicDefaultName): ConfigE
 }
 
 function describeClusterWideConfigs(image: ClusterImage): Response {
+  // The key null holds the configs of all brokers.
   const configs = image.brokerConfigs.get(null)
   return {
     metadataOffset: image.metadataOffset,

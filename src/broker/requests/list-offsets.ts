@@ -1,5 +1,8 @@
 // Serves the lookups of offsets: `handle` for the native protocol, and `findOffset` and `endOfEpoch` for Kafka's protocol and for queues.
 // The types with `local`, `tiered` and `upload` in their names ask for the bounds between the replica's disk and the object store.
+//
+// A `role` is one leadership of a partition on this broker, and `hasEnded` once that is over. A `bound` names the field of `role.bounds` at
+// which the caller's reads end: `lastStableOffset` for read_committed, which is the default, and otherwise `highWatermark`.
 
 import type { Clock } from '../../base/clock.ts'
 import { type EpochEnd, startOfLaterEpochs } from '../../core/log/epoch-history.ts'

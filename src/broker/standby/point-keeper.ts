@@ -126,6 +126,7 @@ export class PointKeeper {
         await pointGuard.remove('this node is no longer a standby')
         return NEVER
       }
+      // From `beginNext` to `endNext`, the guard also keeps the records that the coming cut may need.
       await this.#advance(pointGuard.beginNext())
       this.#storedAttempt = this.#attempt.number
       this.#obstacle = null
@@ -152,6 +153,7 @@ export class PointKeeper {
     await this.#freeDiskIfFull()
     const requested = { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() }
     const { cut, delayMs } = await this.#requestCut()
+    // This puts every partition of the cut into `next.awaited`. The guard puts one back if its log loses records of the cut.
     next.setCut(cut)
     const point = {
       atMs: Math.max(0, Math.floor(requested.wallMs + delayMs)),
@@ -273,11 +275,13 @@ export class PointKeeper {
       const objectsEndOffset = log.remoteRange?.endOffset ?? 0
       return isHeldByPoint({ hasDeletedRecords, objectsEndOffset, highWatermark }, pointGuard.limitsOf(key))
     }
+    // `hasCopies` says that the guard has saved the point's records of a log in a copy, before that log had to discard them.
     if (pointGuard.hasCopies || [...registry.hostedPartitions].some(isHeld))
       await pointGuard.remove('the disk is full of records that only the point needs')
     throw obstacle("The standby's disk is full.")
   }
 
+  /** Lets each partition delete the records that it has kept only for the previous point. */
   #onPointMoved(): void {
     for (const partition of this.#context.registry.hostedPartitions) partition.pointMoved()
   }

@@ -44,6 +44,7 @@ export function standbyFeature(context: FeatureContext): StandbyFeature {
     describe: (request) => describe(context, keeper, request),
     addHandlers(router) {
       router.handle(takeStandbyCut, async ({ body }) => ({ body: await cuts.handle(body) }))
+      // Makes this standby take its next point early, and waits for it. The obstacle is null unless that takes longer than the timeout.
       router.handle(advanceStandbyPoint, async ({ body }) => ({
         body: { obstacle: await keeper.advanceEarly(body.timeoutMs) },
       }))
@@ -72,6 +73,7 @@ function storedImageOf({ nodeId, image, controllerImage, pointGuard }: FeatureCo
 /** undefined unless this node is a standby. */
 function ownReport(context: FeatureContext, keeper: PointKeeper): StandbyReport | undefined {
   if (storedImageOf(context) === null) return keeper.report
+  // The standby has restarted without a controller, so the report is built from the wall time of the point on its disk.
   const { pointAtMs } = context.pointGuard
   const ageMs =
     pointAtMs === null ? null : Math.max(0, Math.ceil(context.environment.clock.wallMs() - pointAtMs))
@@ -88,6 +90,7 @@ async function describe(
   request: RequestOf<typeof describeStandbys>,
 ): Promise<Description> {
   const { nodeId, controllerChannel, image, environment } = context
+  // The request is passed twice, as the body and as the options, because its `timeoutMs` also limits the forwarding.
   if (ownReport(context, keeper) === undefined)
     return await controllerChannel.request(describeStandbys, request, request)
   const known = (storedImageOf(context) ?? image()).standbys?.nodeIds ?? []

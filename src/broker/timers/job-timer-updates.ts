@@ -62,11 +62,13 @@ export async function applyJobTimerUpdates(
     if (add !== null) {
       payloadEnd += add.batchBytes
       try {
+        // `kindsOf` also counts the timers of open transactions. null says that this request belongs to no transaction.
         if (log.index.kindsOf(topicId, ids[i]!, null).includes('schedule'))
           throw new VltavaError(
             'INVALID_RECORD',
             `The delayed job would replace the schedule ${JSON.stringify(operations[i]!.timerId)}. Give the job or the schedule another id.`,
           )
+        // false says that the new timer is not a schedule, which is a timer that repeats.
         const shortage = shortageFor(topicId, ids[i]!, false)
         if (shortage !== null)
           throw new VltavaError('POLICY_VIOLATION', `The delayed job cannot be stored: ${shortage}.`)
@@ -89,6 +91,7 @@ export async function applyJobTimerUpdates(
     await context.leadership.confirm(log.role)
     await log.whenCommitted(Math.max(0, ...entries.map((entry) => (entry?.offset ?? -1) + 1)))
   }
+  // The index has a table for each target topic with timers in this partition.
   return { results, hasTimers: log.index.tables.has(topicId) }
 }
 
@@ -115,6 +118,7 @@ function toTimer(
       'COORDINATOR_NOT_AVAILABLE',
       'A delay cannot begin until most controllers agree on the time. Check that they run and that their clocks are right.',
     )
+  // `readDueTime` checks a given time against the longest delay. It returns the time, or a text that states the problem.
   const dueMs = delay.dueMs === null ? nowMs + delay.delayMs : readDueTime(String(delay.dueMs), null, nowMs)
   if (typeof dueMs === 'string') throw new VltavaError('INVALID_RECORD', `The delayed job ${dueMs}.`)
   const cursor = new RecordCursor(batch)
@@ -122,6 +126,7 @@ function toTimer(
   const timer: Timer = {
     storedKey: storedKeyOf(cpu.encodeUtf8(topicId), timerId),
     dueMs,
+    // A job without a key is partitioned by its id, which is in the header `vltava-id`.
     partition: partitionForKey(cursor.key() ?? idHeaderOf(cursor)!, topic.partitions.length),
     key: cursor.key(),
     value: cursor.value(),
@@ -130,6 +135,7 @@ function toTimer(
       .filter(({ key }) => key !== PUBLISHED_TIMER_HEADERS.id && key !== PUBLISHED_TIMER_HEADERS.due),
     job: { state: 'pending', freeBelow },
   }
+  // Checks whether the target topic would accept the record's partition, key and size.
   const refusal = refusalBy(toTargetTopic(topic), timer, cpu)
   if (refusal !== null) throw new VltavaError(refusal.code, `The delayed job ${refusal.problem}.`)
   return timer

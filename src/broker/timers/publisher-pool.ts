@@ -124,7 +124,9 @@ export class PublisherPool {
       TRANSACTION_TIMEOUT_MS,
       this.#context.settings.transactions.timeoutMaxMs,
     )
+    // `current: null` takes the id from whoever has it. `automatic` would mark it as generated for one process, to expire sooner.
     const request = { transactionalId, transactionTimeoutMs, current: null, automatic: false }
+    // The lookup creates `__transaction_state` if the cluster does not have it yet.
     await this.#context.transactions.find(transactionalId, { create: true })
     if (this.#tasks.isStopped) return
     const body = await this.#request(initTransactions, request)
@@ -139,6 +141,7 @@ export class PublisherPool {
     body: RequestOf<A> & { readonly transactionalId: string },
   ): Promise<ResponseOf<A>> {
     const target = { topic: TRANSACTION_COORDINATOR_TOPIC, key: body.transactionalId }
+    // An adaptive timeout grows while the coordinator's broker is slow to respond to this API.
     const timeout = { timeoutMs: REQUEST_TIMEOUT_MS, isAdaptive: true }
     return (await this.#context.peers.toCoordinator(target, api, body, timeout)).body
   }

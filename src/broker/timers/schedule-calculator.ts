@@ -1,6 +1,9 @@
 // A schedule is a timer that repeats, by a cron pattern or at an interval. This file computes the times of its runs. A cron pattern takes
 // about 0.2 ms, and up to 20 ms if it never matches, so the work is done in time slices, between which the event loop runs (JOB-13). All
 // partitions of a broker share one calculator, so their slices do not add up.
+//
+// A *timer* is a record whose delivery is delayed. To *publish* it is to write it to its target topic once it is due. A schedule's
+// `doneUntilMs` is the time up to which all its runs were published or skipped.
 import type { Clock } from '../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import {
@@ -90,6 +93,7 @@ function timesOf({ cron, timeZone, everyMs }: TimerSchedule, cache: TimeCache): 
 /** The most skipped runs that are counted for one schedule, because the counting does not yield to the event loop. */
 const COUNTED_RUNS_MAX = 100
 
+/** `blocked` has the schedules whose times cannot be computed. The caller sets them aside, and tries them again later. */
 interface PlannedTimers extends Pick<PublicationPlan, 'blocked'> {
   /** The timers to publish, in their original order. This includes those that do not repeat. */
   readonly ready: readonly DueTimer[]
@@ -144,7 +148,8 @@ export type FirstRuns = ReadonlyMap<number, ScheduleProgress | Refusal>
 /**
  * Plans the first run of each upsert in a batch. An upsert is a record with which a client creates or replaces a schedule. The caller must
  * keep the replaced schedules from running until the batch is appended.
- * @param nowMs null if the time is not confirmed
+ * @param nowMs null without a recent reading of the controllers' clocks. By a local clock that is ahead, the first runs would be missed.
+ * @param index has the existing schedules. If a replaced one has a run that is due and not published yet, that run is kept.
  * @throws VltavaError NOT_ENOUGH_REPLICAS, which producers retry
  */
 export async function planFirstRuns(

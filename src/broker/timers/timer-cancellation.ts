@@ -2,6 +2,9 @@
 // being erased. A *timer* is a record that waits there until it is due, and is then published to its target topic. It may be a *schedule*,
 // which repeats, or a delayed *job* of a queue. A job has the random *send id* of the call that sent it, by which a retry of that call is
 // recognized.
+//
+// `log.index` has an entry in memory for each pending timer, with little more than a hash of its id, its offset and its due time. The rest
+// must be read from the log. The index reflects the end of the log, including records that are not committed yet.
 
 import { toByteString } from '../../base/bytes.ts'
 import { groupBy } from '../../base/collections.ts'
@@ -36,6 +39,7 @@ export async function cancelTimerInLog(
   // The index can change during a read, so repeat the lookup. There is no await between the last one and the append.
   for (;;) {
     const entry = log.index.find(topicId, encodedId)
+    // A cancelled job keeps its entry, with the flag CANCELLED, until it is due.
     const isPending = entry !== null && (entry.flags & CANCELLED) === 0
     if (!isPending || (dueMs !== null && entry.dueMs !== dueMs)) {
       // A deposed leader lacks the newest timers, and a failover could still lose what the index has seen.
@@ -57,6 +61,7 @@ async function endTimer(
   { entry, timer }: ReadTimer,
 ): Promise<TimerCancellationResponse> {
   const isPublishing = timer.job?.state === 'publishing' || log.index.isBeingPublished(entry)
+  // `delayStartMs` is the current time as the controllers have confirmed it, or null if they never have.
   const timestampMs = timerClock.delayStartMs() ?? Math.max(0, Math.ceil(clock.wallMs()))
   // A delayed job keeps its send id, so that its status reports the cancellation and a retry of its send stores nothing.
   await log.commit(
@@ -121,6 +126,7 @@ class TopicErasure {
     // In the order of the log, neighbours share a read.
     let unread = (await this.#search()).sort((a, b) => a.offset - b.offset)
     while (unread.length > 0) {
+      // One call deals with only the first `count` entries. It leaves out timers that were replaced and compacted away.
       const { timers, unreadable, count } = await this.#log.readTimers(unread)
       for (const { entry } of unreadable) this.#repeatItemsOf(entry)
       for (const entry of unread.slice(0, count)) this.#repeatIfReplaced(entry)
@@ -145,6 +151,7 @@ class TopicErasure {
       if (found.length < READ_TIMERS_MAX) found.push(entry)
       else this.#repeatItemsOf(entry)
     }
+    // Each call of `search` goes on where the last one stopped, and returns whether entries are left.
     while (this.#log.index.tables.get(this.#topicId)?.search(search, SEARCH_STEP_ENTRIES, visit)) {
       await new Promise<void>((resolve) => clock.afterPendingIo(resolve))
       if (this.#log.hasEnded) throw new VltavaError('NOT_COORDINATOR')
@@ -208,9 +215,11 @@ class TopicErasure {
    */
   #mayStillArrive({ entry, timer, timestampMs }: ReadTimer): boolean {
     const { environment, newestImage } = this.#context
+    // Only a delayed job, or a schedule with `skipIfUnfinished`, publishes a job.
     if (!publishesJob(timer, environment.cpu)) return false
     const isMarked = timer.job === undefined ? timestampMs >= timer.dueMs : timer.job.state === 'publishing'
     const topic = newestImage().topics.get(entry.topicId)
+    // `refusalBy` is null if the target topic would accept the record's partition, key and size.
     return isMarked && topic !== undefined && refusalBy(toTargetTopic(topic), timer, environment.cpu) === null
   }
 

@@ -60,6 +60,7 @@ export class TimerCoordinator implements BatchConverter {
     }
     this.#context = context
     this.#finder = new CoordinatorFinder(context, TIMER_COORDINATOR_TOPIC)
+    // A shard asks for a reload after a failed write, because its index then has records that the log lacks.
     this.#shards = new CoordinatorShards(
       context,
       TIMER_COORDINATOR_TOPIC,
@@ -82,6 +83,7 @@ export class TimerCoordinator implements BatchConverter {
 
   /** Creates the timer topic unless it exists. */
   async prepare(): Promise<ResponseOf<typeof prepareTimers>> {
+    // Looking up any key creates the topic.
     const { topicId } = await this.#finder.partitionOf('')
     return { topicId, partitions: this.#context.registry.appliedImage.topics.get(topicId)!.partitions.length }
   }
@@ -114,6 +116,10 @@ export class TimerCoordinator implements BatchConverter {
     return { targets: this.#shards.forPartition(partition).count() }
   }
 
+  /**
+   * Looks up, adds or cancels the timers of delayed queue jobs. The leader of the jobs' partition asks for it, because it decides whether a
+   * job's id is free. `payload` has the batches of the added jobs.
+   */
   async updateJobTimers(
     update: RequestOf<typeof updateJobTimers>,
     payload: Uint8Array,
@@ -132,11 +138,13 @@ export class TimerCoordinator implements BatchConverter {
     return await cancelTimerInLog(this.#context, this.#shards.forPartition(request.partition).log, request)
   }
 
+  /** Finds or ends the pending timers of a key that is being erased, so that none publishes a record of it afterwards. */
   async eraseTimers(request: RequestOf<typeof eraseTimers>): Promise<KeyTimersResponse> {
     await this.#shards.waitWhileLoading(request.partition, HOLD_MAX_MS)
     return await endKeyTimers(this.#context, this.#shards.forPartition(request.partition).log, request)
   }
 
+  /** Stores a topic's timers from a backup, once this broker has applied the metadata up to `metadataOffset`. */
   async restoreTimers(
     { partition, topicId, metadataOffset }: RequestOf<typeof restoreTimers>,
     batches: Uint8Array,

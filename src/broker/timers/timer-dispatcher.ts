@@ -49,6 +49,10 @@ const STALLED_RETRY_MS = 250
 const STALLED_WARN_AFTER_MS = 10_000
 
 interface TroubledTarget {
+  /**
+   * Says when to retry the blocked timers, and whether the target is suspect. It allows a retry only once `onRound(true)` has reported that
+   * the target's other due timers were all taken. It `isSettled` if that is so and no retry is waiting.
+   */
   readonly backoff: TargetBackoff
   /** The topic's metadata when its first timer was blocked. A change may have removed the cause. */
   topic: TopicImage | undefined
@@ -148,8 +152,11 @@ export class TimerDispatcher {
       this.wake(firstMs)
       return
     }
+    // `timerClock` gives a time that has certainly been reached, or null while it has no verified one. `refresh` verifies it against the
+    // controllers if that is due, and returns the verification in progress, if any.
     const refreshed = timerClock.refresh()
     const nowMs = timerClock.nowMs()
+    // If no publisher is idle, this may start to initialize another one for a later round.
     const hasPublisher = this.#pool.prepare()
     if (nowMs === null) {
       const wake = (): void => this.wake()
@@ -207,6 +214,7 @@ export class TimerDispatcher {
     nowMs: number,
     run: TaskRun,
   ): Promise<void> {
+    // Unless the round records an outcome below, it does not count as a success of the task, and so clears no earlier failure.
     run.skip()
     try {
       for (const topicId of topicIds) this.#busy.add(topicId)
@@ -373,6 +381,7 @@ export class TimerDispatcher {
     )
     return {
       ...toTargetTopic(topic),
+      // Records without a key go to the first available partition from this one on.
       stickyPartition: this.#context.environment.random.below(topic.partitions.length),
       unavailableReason(partition) {
         if (!reasons.has(partition)) reasons.set(partition, unavailableReason(topic, partition))

@@ -52,7 +52,10 @@ export class TimerLog {
    * collision only makes another timer wait too.
    */
   readonly #reserved = new Set<number>()
-  /** The due timers that are being published as jobs, which needs no transaction. */
+  /**
+   * The due timers that are being published as jobs of a queue. Other timers are published in a transaction, but a job has an id that makes
+   * a repeated append harmless.
+   */
   readonly #jobsInFlight = new Set<readonly DueTimer[]>()
   #copiedBelow: Offset
   #lastWrite: Promise<unknown> = Promise.resolve()
@@ -116,7 +119,10 @@ export class TimerLog {
     }
   }
 
-  /** Appends one batch in the stored form, and adds it to the index. `version` is the transaction version. */
+  /**
+   * Appends one batch whose records are already encoded as stored timers, and adds it to the index. `isPipelined` says that the producer
+   * sent it while earlier batches were unacknowledged. `version` is Kafka's transaction version.
+   */
   append(batch: Uint8Array, acks: -1 | 0 | 1, isPipelined: boolean, version?: 1 | 2): LeaderAppendResult {
     if (this.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER', undefined, { definite: true })
     const appended = this.role.appendValidated(batch, acks, isPipelined, version)
@@ -212,6 +218,7 @@ export class TimerLog {
     const { cpu } = this.#environment
     const timers: ReadTimer[] = []
     await this.#visitFrom(baseOffset, 1, (cursor) => {
+      // A null value ends a timer. The key is the id of the target topic, followed by the timer's id.
       if (cursor.valueBytes < 0) return
       const key = cursor.key()!
       const topicId = cpu.decodeUtf8(key.subarray(0, TOPIC_ID_BYTES))

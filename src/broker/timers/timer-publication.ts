@@ -1,6 +1,9 @@
 // Writes due timers (delayed records) to their target topics, and ends them in the timer topic. A timer that repeats is a *schedule*, and
 // is replaced by its *successor*, the timer of its next run. Ordinary timers are published in a transaction. Jobs with an id need none,
 // because the id makes their append idempotent.
+//
+// `log` is this leader's partition of the timer topic. Its `commitCopies` appends and indexes batches before it returns, and resolves once
+// they are committed. A timer's `entry` is its entry in that index.
 
 import { AdaptiveTimeout } from '../../base/async/deadlines.ts'
 import { concatBytes } from '../../base/bytes.ts'
@@ -148,6 +151,7 @@ export async function publishJobs(
   }))
   const published: PublishedJobs = { stored: [], duplicates: [], refused: [], failed: [] }
   const inFlight = marked.flatMap(({ timers }) => timers)
+  // This lists the timers as being published for as long as the callback runs, so that a cancellation can see that it may come too late.
   await log.whilePublishingJobs(inFlight, async () => {
     await timeout.run(0, () => committed)
     const appendTimeoutMs = Math.min(Math.ceil(timeout.atLeast(timeoutMs)), APPEND_TIMEOUT_MAX_MS)

@@ -127,6 +127,8 @@ export class TimerShard implements Shard {
       return name !== undefined && (request.topic === null || name === request.topic) && mayRead(name)
     })
     const entries = this.#select(log.index, topicIds, request)
+    // The index has no record contents, so they are read from the log. The read stops at a size limit, and `count` says how many of the
+    // entries it has covered. The next page begins after the last of those.
     const { timers, unreadable, count } = await log
       .readTimers(entries.slice(0, request.limit))
       .catch((error: unknown) => {
@@ -146,6 +148,7 @@ export class TimerShard implements Shard {
         schedule: timer.schedule && decodeSchedule(timer.schedule.definition, cpu),
       }))
     const next = last && { dueMs: last.dueMs, offset: last.offset }
+    // `endsWithUser` tells the client that this broker ends the schedules of a user that is deleted.
     if (request.principal === undefined) return { timers: listed, next }
     return {
       timers: listed.filter(({ schedule }) => schedule?.principal === request.principal),
@@ -166,6 +169,8 @@ export class TimerShard implements Shard {
         `No restore is about to create a topic with the id ${topicId}.`,
       )
     const { log } = this.#loaded!
+    // This function says which limit, on memory or on the number of targets, refuses a timer; null if none does. Its last argument is
+    // whether the record is a schedule, and only for a schedule is `storedDoneUntilMs` not null.
     const shortageFor = this.writer.admission(log.index)
     const batches: Uint8Array[] = []
     // The log keeps the batches, but the payload's buffer is reused.

@@ -2,6 +2,10 @@
 // the schedules of deleted users, split scattered batches (large ones whose timers are due at very different times), and write a daily
 // record that keeps the clock trusted. A *timer* is a record that waits to be published to its *target* topic, and a *schedule* is a timer
 // that repeats.
+//
+// The partition's `index` has an *entry* for each pending timer. An entry `isLatest` while the log has no later record for its timer, even
+// in an open transaction. `mayPublish` also requires that no other task has reserved the timer. `commit` and `commitCopies` append batches
+// at once, and resolve when those are committed.
 
 import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../base/log.ts'
@@ -190,6 +194,7 @@ class ScheduleSweep {
     for (const { timers } of log.index.schedules.values()) timers.select(selection)
     const entries = selection.earliest()
     if (entries.length === 0) return null
+    // A read is limited, so it may deal with only the first `count` entries.
     const { timers, count } = await log.readTimers(entries)
     const image = newestImage()
     const ended: DueTimer[] = []

@@ -57,9 +57,12 @@ interface TimerAppend extends ConverterAppend {
 
 export class TimerWriter {
   readonly #context: TimerContext
+  /** Replays the partition at the start of a leadership, which rebuilds the in-memory index of its pending timers. */
   readonly #loader: ShardLoader
+  /** The waiting batches sleep in this scope. Its `wake` ends their sleep early, so that they check their conditions again. */
   readonly #waits: TaskScope
   readonly #warnings: RateLimitedLog
+  /** The partition's log together with that index; null until the replay has ended and `start` is called. */
   #log: TimerLog | null = null
   /** Settles after the last batch that is waiting; null if none is. */
   #queue: Promise<unknown> | null = null
@@ -236,6 +239,7 @@ export class TimerWriter {
         return topic === undefined ? null : toTargetTopic(topic)
       },
       shortageFor: this.admission(index),
+      // These are the kinds of timer that a record with this id may replace.
       kindsOf: (topicId, id) => index.kindsOf(topicId, id, producerId),
       firstRunOf(upsert) {
         const run = firstRuns?.get(upsert.recordIndex)

@@ -1,6 +1,9 @@
 // The handlers of the native APIs that list, describe and abort transactions. A *hanging* transaction is open in a partition, but no
 // coordinator will end it. To *identify* a transaction is to find its transactional id from the producer id that a partition knows. The
 // state partitions are those of __transaction_state.
+//
+// `router.handle` takes an API, its ACL policy and its handler. In a policy, `check` returns the error for a denied resource or null, and
+// `serve` calls the handler, optionally with a reduced request. Other nodes, and callers who need no authorization, skip the policy.
 
 import { isOpen, type TransactionView } from '../../core/transactions/transactional-id.ts'
 import type { RequestOf, ResponseOf } from '../../formats/protocol/api.ts'
@@ -78,6 +81,7 @@ export function addTransactionAdminHandlers(
       return serve()
     }),
     async ({ body: { target } }) => {
+      // An `exact` target names one transaction of an id, as it was listed. Without that, the id's current transaction is aborted.
       const aborted =
         target.type === 'hanging'
           ? await abortHangingTransaction(context, target)
@@ -96,6 +100,7 @@ export function addTransactionAdminHandlers(
   router.handle(
     identifyTransactions,
     policy(ACTIONS.describeTopic, async ({ body, check, permissions, serve }) => {
+      // `merge` puts the results back into the order of the request, here with null for each entry of a denied topic.
       const { allowed, merge } = authorizeEntriesByTopic(check, body.transactions)
       const { transactionalIds } = (await serve({ ...body, transactions: allowed })).body
       const visible = transactionalIds.map((id) =>

@@ -51,12 +51,15 @@ import {
 const REQUEST_WAIT_MAX_MS = 2_000
 
 export class TransactionCoordinator {
+  /** The shards add to these totals. */
   readonly counts: TransactionCounts = { commits: 0, aborts: 0, timeouts: 0 }
+  /** The memory budget for the transactional ids of all shards. A change that would exceed it is refused. */
   readonly memory: TransactionMemory
   readonly #context: FeatureContext
   readonly #finder: CoordinatorFinder
   readonly #shards: CoordinatorShards<TransactionShard>
   readonly #markers: MarkerSender
+  /** Keeps the markers of new decisions back between `holdMarkers` and `releaseMarkers`. */
   readonly #gate: MarkerGate
   readonly #expiry: PeriodicTask
 
@@ -180,6 +183,7 @@ export class TransactionCoordinator {
     requireShards()
   }
 
+  /** Returns whether the hold lasted until now. It has not if its lease ran out, for example. */
   releaseMarkers(holdId: string): boolean {
     return this.#gate.release(holdId)
   }
@@ -229,7 +233,11 @@ export class TransactionCoordinator {
     for (const shard of this.#shards.active()) yield* shard.openTransactions
   }
 
-  /** Runs the operation on the id's shard. A shard whose epoch is below `minCoordinatorEpoch` has been deposed, and refuses. */
+  /**
+   * Runs the operation on the id's shard. Its `transition` gets the id's stored state, or undefined for an unknown id. If it returns
+   * `respond`, the shard stores `next`, and this resolves to that state. It may instead ask to be run again, with a new producer id or once
+   * markers are written. A shard whose epoch is below `minCoordinatorEpoch` has been deposed, and refuses.
+   */
   async #apply(operation: TransactionOperation, minCoordinatorEpoch = 0): Promise<TransactionMetadata> {
     const holdUntilMs = this.#waitDeadlineMs()
     await this.#shards.waitWhileLoading(operation.transactionalId, REQUEST_WAIT_MAX_MS)

@@ -73,12 +73,22 @@ export interface TransactionOperation {
 
 export class TransactionShard {
   readonly #context: TransactionContext
+  /** Replays the partition's log into this shard. Its `hasEnded` says that the leadership is over. */
   readonly #loader: ShardLoader
+  /**
+   * Appends the records. `whenStored(id)` waits until the id's writes so far are committed (null: those of all ids), and throws on a
+   * timeout or when the leadership ends. `whenCommitted(id)` has no timeout, and resolves to false when the leadership ends. Neither waits
+   * for the records of `writeLazily`, which share the next append or follow after a short delay.
+   */
   readonly #writer: ShardWriter<TransactionRecord>
   readonly #transactions = new Map<string, TransactionMetadata>()
   readonly #openTransactions = new Map<string, TransactionMetadata>()
   /** For each prepared transaction, the requests that wait for its markers. They resume in arrival order. */
   readonly #markerWaiters = new Map<string, InterruptibleSleep>()
+  /**
+   * Times the ongoing transactions. `track` returns a state with its current elapsed time. `dueMs` is when a transaction times out or, if
+   * that comes first, when its elapsed time should be stored again.
+   */
   readonly #timeouts = new TransactionTimeouts()
   readonly #timeoutTimer: WakeTimer
 
@@ -93,6 +103,7 @@ export class TransactionShard {
     )
     // Process pending I/O first: after an event loop stall, commits are still unread.
     this.#timeoutTimer = new WakeTimer(clock, () => clock.afterPendingIo(() => this.#checkTimeouts()))
+    // A test cluster can skip time instead of waiting. This makes it wait for the markers first, and does nothing in production.
     loader.tasks.listenToSkips({
       activity: () => (this.#markerWaiters.size > 0 ? { what: 'a transaction is ending' } : null),
     })
@@ -160,6 +171,7 @@ export class TransactionShard {
     }
     if (transition.kind === 'allocate-producer-id')
       return await this.apply(operation, holdUntilMs, await allocateProducerId(producerIds))
+    // The kind is now `respond`, or else the operation must wait for markers.
     const { kind, next } = transition
     memory.admit(stored, next, this.idCount)
     if (next !== stored || (kind === 'respond' && !operation.maySkipWrite)) this.#store(next)

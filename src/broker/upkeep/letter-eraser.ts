@@ -53,6 +53,7 @@ interface RoundOptions extends RewriteOptions {
 }
 
 interface Search {
+  /** Asks the leaders of the sources about their markers. `hasFailed` tells whether a request about a topic got no result. */
   readonly sources: LetterSources
   readonly run: RewriteOptions
 }
@@ -74,7 +75,10 @@ interface LetterCopies {
 }
 
 interface ReplicaState {
-  /** null until a letter has been seen. */
+  /**
+   * null until a letter has been seen. Its `check` scans the new letters, or all of them after a new marker in a source, and remembers the
+   * erased ones in memory for `planRemoval`. It `isFull` when it remembers so many that its scans wait for a rewrite.
+   */
   letters: LetterLog | null
   /** The log end offset at the last probe that found no letter; -1 before such a probe. */
   probedBelow: Offset

@@ -68,6 +68,7 @@ class ScanPosition {
 
   get isValid(): boolean {
     const log = this.#log
+    // The revision rises when removed records may have come back, because the log was emptied or repaired.
     if (log.compaction.revision !== this.#revision || firstLocalOffset(log) < this.#startOffset) return false
     if (this.#offset <= firstLocalOffset(log)) return true
     return this.#offset <= log.logEndOffset && log.epochs.epochAt(this.#offset - 1) === this.#lastEpoch
@@ -177,9 +178,11 @@ export class LetterLog {
       this.#isCutShort = true
       if (run.isStopped() || this.isFull || !this.#position.isValid) return
       const { letters, sizeBytes, pass } = await this.#position.read(this.#topic())
+      // This leaves out the letters that cannot be erased, and groups the others by the partition that would have their marker.
       const groups = groupBySource(letters, (topic, key) => sources.partitionOfKey(topic, key))
       await forEachConcurrently(groups, REQUESTS_IN_FLIGHT_MAX, (group) => this.#checkGroup(sources, group))
       pass()
+      // The pause yields to other work, and in the cleaner also throttles the reads.
       await run.pause(sizeBytes)
     }
     this.#isCutShort = false
@@ -214,6 +217,7 @@ export class LetterLog {
 
   /** The erased letters in the batches below the offset; null if there are none. Call `done` once they have left the segments. */
   planRemoval(endOffset: Offset): (RecordRemoval & { done(): void }) | null {
+    // Records below the log start can still be on disk. Only those below `purgedBelow` have left the segments.
     const { purgedBelow } = this.#log.compaction
     for (const offset of this.#erased.keys())
       if (offset < purgedBelow || offset >= this.#log.logEndOffset) this.#erased.delete(offset)
@@ -410,6 +414,7 @@ export class LetterSources {
       return null
     }
     try {
+      // The epoch -1 skips the leader's check of the epoch.
       const request = { ...target, currentLeaderEpoch: -1, ...query }
       return (await this.#peers.toBroker(leader, findErasures, request, { timeoutMs: this.#timeoutMs })).body
     } catch (thrown) {

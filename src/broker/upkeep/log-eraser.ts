@@ -128,6 +128,7 @@ export class LogEraser {
   async erase(due: DueErasure, resources: CleanerResources): Promise<void> {
     const { partition } = due
     const { log, keyIndex, topicId } = partition
+    // The key index finds the records of a key, and the markers. Its revision rises when it withdraws entries.
     const revision = keyIndex?.revision
     const run = {
       pause: resources.pause,
@@ -193,7 +194,7 @@ export class LogEraser {
     const fromOffset = log.compaction.purgedBelow
     const hasDeleted =
       fromOffset < log.firstReadableOffset &&
-      // Objects keep their deleted records anyway.
+      // A log with a `remoteRange` is also in the object store, whose objects keep their deleted records anyway.
       log.remoteRange === null &&
       !isInternalTopicName(registry.appliedImage.topics.get(topicId)?.name ?? '')
     // How long deleted records have waited is not stored. After a restart they count as almost due, or frequent restarts would keep them.
@@ -214,6 +215,7 @@ async function removeAbortedCopies(
   run: Omit<ErasureRunOptions, 'findKeys'>,
 ): Promise<boolean> {
   if (keyIndex === null || isOldEnough === null) return true
+  // `compactableBelow` is the high watermark. On a standby it can be lower, to keep the records that a disaster recovery would need.
   const stableBelow = log.transactions.lastStableOffset(compactableBelow)
   const removal = await findAbortedCopies(keyIndex, stableBelow, isOldEnough).catch((error: unknown) => {
     if (!(error instanceof VltavaError)) throw error

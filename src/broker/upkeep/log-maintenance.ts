@@ -37,8 +37,13 @@ export class LogMaintenance {
   readonly #cleaner: LogCleaner
   /** When this directory was first used after a forced recovery; 0 if it has no logs from before one. */
   readonly #firstRunAtMs: number
+  /**
+   * The topics that had logs at startup. Only their logs can be reported as unknown to the metadata after a forced recovery, because a
+   * later log may exist before this broker publishes the metadata with its topic.
+   */
   readonly #startupTopics: ReadonlySet<TopicId>
 
+  /** @param features lets queues limit what retention deletes, and lets tiering apply the retention of its partitions. */
   constructor(context: HostingContext, remoteReads: RemoteReads, features: RetentionFeatures) {
     const { environment, settings, registry, directory } = context
     this.#context = context
@@ -94,7 +99,7 @@ export class LogMaintenance {
       (run) => checkpointLogs(this.#context, run),
     )
     tasks.spawn({ name: 'log-scrub', onError: 'fatal' }, (run) => {
-      // The scrubber logs the outcome of each pass itself.
+      // The scrubber logs the outcome of each pass itself, so `skip` keeps this run from counting as a success of the task.
       run.skip()
       return this.#scrub.run()
     })

@@ -2,6 +2,7 @@
 // no I/O: the startup, a read or the scrubber, which verifies every log periodically, has already found them.
 //
 // A *standby* is a node that copies every partition without being a replica.
+// In a *forced recovery*, an operator restarts a cluster that has lost its quorum from one node, and gives up what only the others had.
 
 import { operand, shellQuote } from '../../base/display.ts'
 import { messageWithCauses } from '../../base/errors.ts'

@@ -78,6 +78,8 @@ export class RetentionCheck {
 
   async #check(run: TaskRun): Promise<void> {
     const partitions = [...this.#context.registry.hostedPartitions]
+    // A reading of both clocks. It `isTrusted` if the wall clock has passed a comparison with the controllers' clocks, the monotonic clock
+    // and the newest records. Otherwise `wallTimeAt` returns null for it.
     const time = await this.#parts.clockCheck.now()
     const waiting = new Set(partitions.filter(waitsForQueues))
     // The other topics go first, so that a coordinator that does not respond cannot delay them.
@@ -240,6 +242,8 @@ export class OverdueRecords {
     const { marks } = role.log.arrivals
     const expiredBeforeMs = Math.ceil(time.wallMs - retentionMs)
     const record = { endOffset: first.offset + 1, maxTimestampMs: first.timestampMs }
+    // The age counts from the record's timestamp or its arrival, whichever is later. For a timestamp that is missing or in the future, it
+    // counts from the next arrival mark, and `fromMs` is null if there is none. `segmentSpanMs` is the longest that a segment should span.
     const fromMs = agesFromMs(record, { arrivals: marks }, time.wallMs)
     // A start inside a segment costs every replica a checkpoint, so ordinary segments get the time to expire as a whole.
     if (fromMs === null || fromMs >= expiredBeforeMs - 2 * segmentSpanMs(retentionMs)) return 0

@@ -4,6 +4,10 @@
 // Damage is a missing or corrupt object in the store, or a corrupt range of a local log. A backup does not upload everything: it shares the
 // objects of tiered partitions and, unless it is a full backup, those of earlier backups.
 //
+// The metadata lists a tiered partition's `damage` as ranges of offsets. The leader has yet to upload the `damaged` ones again, and has
+// failed to replace the `lost` ones. `untrustedRanges` are both together. A backup's own `damage` names only the first few partitions, and
+// `hasMore` says that any other may be affected too.
+//
 // A backup uploads each partition up to a *cut*: one end offset for each partition, chosen so that no transaction is split. It calls
 // `beforeCut`, takes the cut, and reports each upload step with `onStepDone` or `onStepFailed`. After the uploads it asks
 // `isDamagedSinceCut`. Damage can make it begin again with a new cut, as long as `mayCutAgain` holds.

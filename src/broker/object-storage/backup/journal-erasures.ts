@@ -36,6 +36,7 @@ export async function journalErasures(
   const backupIds = [...backups.values()]
     .filter(({ status }) => status !== 'failed')
     .map(({ backupId }) => backupId)
+  // Backups are ordered by their ids. A note is filed under the newest one, and concerns that backup and all older ones.
   const newestBackupId = backupIds.sort().at(-1)
   if (newestBackupId === undefined) return response
   const partitions = response.partitions.map(async (result, p) => {
@@ -89,6 +90,7 @@ export async function journalRecentErasures(
   if (first === null || topic === undefined) return
   const journal = new ErasureJournal(stores.own!, image().clusterId!, cpu)
   const erasures: JournaledErasure[] = []
+  // `before` files the notes apart from those of later erasures. No restore repeats them, because the backup has their markers.
   const flush = (): Promise<void> => journal.add(backupId, erasures.splice(0), random, 'before')
   for await (const { offset, key } of markersBetween(index, first.offset, cut.highWatermark)) {
     if (key !== null) erasures.push({ topic, topicId, partition, offset, key, id: UNUSED_ID })

@@ -50,6 +50,8 @@ export async function takeUploadStep(
   const { backupId, topicId, partition, leaderEpoch, cut } = request
   await context.probe.requireReady()
   const role = requireCurrentLeader(context, request)
+  // `request.prefix` comes from an earlier step or backup. The plan builds on it if it still matches the log, and otherwise on the
+  // partition's tiered objects or on none. Its `range` is the offsets that are in the store; `updateRange` appends objects to that.
   const plan = planBackupStep(cut, request.prefix, viewOf(role))
   if (plan.action === 'cut-again')
     return { prefix: plan.prefix, uploadedBytes: 0, outcome: { type: 'outdated', reason: plan.reason } }
@@ -67,6 +69,7 @@ export async function takeUploadStep(
   const isLast = plan.action === 'finish'
   const written = await (isLast ? uploadTail(upload, range.endOffset) : uploadStable(upload, range))
   const index = context.registry.find(partitionKey(topicId, partition))?.keyIndex
+  // This backup may still have copies of recently erased records, such as dead letters. The journal lets a restore refuse them.
   if (isLast && index) await journalRecentErasures(context, index, request)
   if (written.length > 0) checkCancelled()
   const stable = await updateRange(upload, range, {

@@ -152,6 +152,9 @@ export class PrefixOwnership implements StoreGate {
     const absent = this.#absentClaimants(listing)
     // The cluster gives way to a firm rival whatever the sites are, so it does not ask the other brokers for theirs.
     const match = rivals.some(({ isFirm }) => isFirm) ? 'copy' : await this.#match(listing)
+    // A cluster is *settled* if it was restarted in place and no deletions wait. Rivals refuse it (`outbid`), unless they are all tentative
+    // and it is settled and has claimed before. The match `copy` refuses it too. Otherwise its claim is firm if it is settled or
+    // `hasWaited`, and else tentative. With the match `replaced`, the plan also keeps the objects that the metadata does not name.
     const plan = planClaim({ ownership, rivals, match, hasWaited })
     if (plan.refusal === 'copy' && absent.length > 0) return this.#awaitBrokers(absent)
     if (plan.refusal !== null) return this.#refuse(plan.refusal)
@@ -283,6 +286,7 @@ export class PrefixOwnership implements StoreGate {
    */
   async #match({ ownership, claims }: ClaimListing): Promise<SiteMatch> {
     const { nodeId, image } = this.#context
+    // The store is *pinned* while the cluster has a backup, a tiered topic, or a partition with objects there.
     const isUnused = claims.length === 0 && !isStorePinned(image())
     if (this.isOwner || ownership.generation === 0 || isUnused) return 'restarted'
     const own = new Map([[nodeId, await this.#site()]])

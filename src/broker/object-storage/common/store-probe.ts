@@ -6,6 +6,9 @@
 //
 // To bind a store is to write a marker there and commit its id. Once the cluster has backups or tiered topics, its store is pinned, and no
 // other can be bound.
+//
+// Each claim has a higher *generation* than the last. If it is in doubt whether the cluster is a copy, its claim is *tentative*: deletions
+// wait so that another cluster can object, and then a *firm* claim follows. In the metadata, `waitingSince` is set during that wait.
 
 import { AssertionError } from '../../../base/assert.ts'
 import { NEVER, type TaskLoop, type TaskRun } from '../../../base/async/task-scope.ts'
@@ -73,6 +76,7 @@ export class StoreProbe {
    * marker.
    */
   #proposedStoreId: string | null = null
+  /** This and `#seenClaim` are the metadata for which `onImage` last started a check. */
   #seen: Pick<ClusterImage, 'brokers' | 'objectStoreId'> | null = null
   #seenClaim: string | null = null
   #round: Promise<unknown> | null = null
@@ -93,6 +97,8 @@ export class StoreProbe {
         () => this.#readSite(),
         () => this.#loop.wake(),
       )
+      // From now on, `ownership` must admit every write and deletion in `own`, this broker's store. `ungated` is that store without the
+      // check.
       stores.setGate(this.ownership)
     }
     this.#problem =
@@ -203,6 +209,7 @@ export class StoreProbe {
         return inspection
       },
       (error: unknown) => {
+        // Another cluster cannot object while the store is down, so the wait of deletions begins again.
         ownership.restartWait()
         this.#finishRound(messageWithCauses(error))
         throw error
@@ -252,6 +259,7 @@ export class StoreProbe {
     // The marker and the claims come first, so that nothing is written to a wrong store, or by a copy.
     const isPinned = isStorePinned(this.#context.image())
     if (isPinned) await this.#requireMarker(store)
+    // `inspect` only reads the claims. `establish`, below, writes one if that is needed.
     const inspection = await ownership.inspect().catch(async (error: unknown) => {
       // A directory store does not exist before its first write.
       if (isPinned || ownership.isOwner || ownership.refusal !== null || error instanceof AssertionError)
@@ -265,6 +273,7 @@ export class StoreProbe {
       if (!isPinned) await this.#bindUnlessBound(store)
       return await ownership.establish(inspection)
     } catch (error) {
+      // `inspect` has found no objection, so an earlier refusal must not hide this failure.
       ownership.forgetRefusal()
       throw error
     }
@@ -287,6 +296,7 @@ export class StoreProbe {
     const { brokers, clusterId } = image()
     for (const [id, epoch] of this.#confirmedPeers)
       if (brokers.get(id)?.brokerEpoch !== epoch) this.#confirmedPeers.delete(id)
+    // The ordinary brokers exclude standbys, the nodes that copy the whole cluster but lead nothing.
     const peers = ordinaryBrokers({ brokers }).filter(
       (peer) => peer.brokerId !== nodeId && isBrokerActive(peer) && !this.#confirmedPeers.has(peer.brokerId),
     )

@@ -1,5 +1,6 @@
 // Loads from the object store what a broker's replicas need to start or rebuild their logs: leader epochs, the state of producers, and the
-// batches of a restore.
+// batches of a restore. A `range` is the offsets of a partition that are in the store. Its `manifest` lists their objects, and is null if
+// there are none.
 
 import { concatBytes } from '../../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
@@ -35,7 +36,10 @@ const CONCURRENT_DOWNLOADS_MAX = 4
 /** What a replica takes from the objects of its partition. Calls fail with REMOTE_STORAGE_UNAVAILABLE or REMOTE_OBJECT_DAMAGED. */
 export interface PartitionHistory {
   epochs(range: RemoteRange): Promise<readonly EpochEntry[]>
-  /** The first end of an object at or after the offset, which must be above the start of the range and not above its end. */
+  /**
+   * Where a replica can start its local log, with the leader epochs and the state of producers there. That is the first end of an object at
+   * or after the offset, which must be above the start of the range and not above its end.
+   */
   localStartFrom(range: RemoteRange, offset: Offset): Promise<LocalStart>
   /** Resolves once the log may be emptied, in order to start after the objects. */
   beforeDiscard(log: PartitionLog): Promise<void>
@@ -64,6 +68,7 @@ export class RemoteHistory {
     const directory = partitionDirectory(image.clusterId!, topicId, partition)
     const isInternal = isInternalTopicName(image.topics.get(topicId)?.name ?? '')
     const slots = isInternal ? this.#internalDownloads : this.#downloads
+    // If a load meets a missing or corrupt object, `onDamage` has the objects at that offset checked, and the load still fails.
     const reporting = <Result>(offset: Offset, load: Promise<Result>): Promise<Result> =>
       load.catch((error: unknown) => {
         if (isDamage(error)) onDamage({ topicId, partition }, offset)

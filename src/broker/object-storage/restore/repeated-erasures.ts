@@ -273,6 +273,8 @@ async function findLaterMarkers(
 async function checkCopies(context: StoreContext, restore: TopicRestore): Promise<void> {
   const { topic, partitions } = backedUpTopic(restore)
   if (!hasWorkerTopicPrefix(topic.name) && !(await holdsCopies(context, restore))) return
+  // A copy's headers name its `source`, the record from which it was made. The erasures shortly `before` the backup count as well as
+  // those since: the backup has their markers, but may still have copies of their records in other topics.
   const bySource = new Map<TopicName, ReadonlyMap<string, readonly JournaledErasure[]>>()
   for (const partition of partitions)
     for await (const { key, source } of readCopies(context, restore, partition)) {

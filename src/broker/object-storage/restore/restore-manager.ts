@@ -72,6 +72,7 @@ export class RestoreManager {
 
   addHandlers(router: AuthorizingRouter): void {
     const context = this.#context
+    // A start can outlast its request. `poll` resolves to null while the start runs, and an equal request joins the same start.
     const starts = new PolledCalls<string>(context, 'restore-start', CONCURRENT_STARTS_MAX)
     // A restore reads any topic of a backup with the brokers' access to the store, and can add users and ACLs. So it needs `alter` on the
     // cluster. Listing restores needs the same, because the list names topics and stores.
@@ -84,15 +85,18 @@ export class RestoreManager {
     router.handle(cancelRestore, perRequest(ACTIONS.alterCluster), async ({ body }) => ({
       body: await this.#cancel(body.restoreId),
     }))
+    // Another broker asks whether this one can read the backup. Like every handler here without a permission, it serves only other nodes.
     router.handle(checkRestoreSource, async ({ body }) => {
       await catalogAt(context, body.url).readManifest(body)
       return { body: { hasStore: context.stores.own !== null, restoresTopicState: true } }
     })
     router.handle(reportRestores, () => ({ body: this.#report() }))
+    // Stores in the metadata whether the operator wants the topic's records downloaded or kept in place.
     router.handle(downloadHistory, perRequest(ACTIONS.alterCluster), async ({ body }) => {
       await commitInPlaceChange(context, { type: 'choose', ...body })
       return { body: {} }
     })
+    // As a group's coordinator, this broker stores its offsets or queue state for a topic that a restore is about to create.
     router.handle(restoreGroupProgress, async ({ body }) => {
       await storeProgress(context, body)
       return { body: {} }

@@ -79,6 +79,7 @@ async function* readPendingTimers(
   const { cpu, random } = context.environment
   const topicId = restore.contents.image.topicIds.get(restore.topic.originalName)!
   const seed = (): [number, number] => [random.u32() | 0, random.u32() | 0]
+  // The index has the offset of the latest record of each pending timer, by target topic and timer id. The seeds are for its hashes.
   const index = new TimerIndex(cpu, [seed(), seed(), seed()])
   for await (const batch of readBackupBatches(context, restore, partition)) index.addBatch(batch)
   if (!index.tables.has(topicId)) return
@@ -106,6 +107,8 @@ function toRestored(
   { topic, contents }: TopicRestore,
   stored: Timer,
 ): Timer | null {
+  // `withUserStamp` keeps a stamp of the image's cluster, and otherwise stamps the schedule anew from that image, if the user is in it.
+  // `isOfDeletedUser` is true if the image lacks a stamped user, or has one of that name that was created after the stamp.
   const timer = withUserStamp(stored, contents.image, cpu)
   // The users of another cluster do not come with a topic, so their absence here is no deletion.
   const usersImage = contents.image.clusterId === image().clusterId ? image() : contents.image

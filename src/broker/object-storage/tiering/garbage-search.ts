@@ -1,6 +1,7 @@
 // Finds the garbage among the listed keys of the object store: the objects that no partition and no backup refers to. Every object that no
 // leader can commit any more starts as a candidate, and a walk through the manifests of the partitions and of all backups keeps those that
 // it reaches.
+// A partition's manifests form a tree, whose root the metadata names, and whose leaves are the data objects with the record batches.
 //
 // After this cluster has taken over the store from a copy of itself, or was recovered by force, the same search lists the objects that the
 // metadata does not name. Those must be spared (`KeptObjects`).
@@ -164,6 +165,7 @@ async function keepRange(
       onLostManifest?.(reference.name)
       return { entries: [] }
     })
+    // `keep` takes the entry off the candidates. It returns true for a manifest that is not visited yet and may list further candidates.
     for (const entry of entries) if (candidates.keep(entry)) await keepEntries(entry)
   }
   const root = rootOf(range)

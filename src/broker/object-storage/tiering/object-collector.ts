@@ -100,12 +100,14 @@ export class ObjectCollector {
   get #mayCollect(): boolean {
     const { probe, image, nodeId } = this.#context
     if (ownershipOf(image()).waitingSince !== null) return false
+    // `probe.problem` is set while the store has not passed this broker's checks, for example that all brokers see the same store.
     return !this.#context.tasks.isStopped && probe.problem === null && isChoreBroker(image(), nodeId)
   }
 
   async #collectIfDue(store: ObjectStore, run: TaskRun): Promise<void> {
     const { environment, settings, image, nodeId } = this.#context
     if (!isChoreBroker(image(), nodeId)) return
+    // Most polls start no pass, and so must not clear the task's last failure. A pass records its own outcome at the end.
     run.skip()
     const { clusterId, topics, backups } = image()
     const isIdle = this.#collected?.topics === topics && this.#collected.backups === backups
@@ -200,6 +202,7 @@ export class ObjectCollector {
       // Once any of these conditions has failed, the remaining objects are skipped.
       isComplete &&= this.#mayCollect && failures < CONSECUTIVE_FAILURES_MAX
       isComplete &&= ownershipOf(image()).keepId === pass.keepId
+      // Also skip an object whose partition a restore may have brought back since the search, because it may be needed again.
       if (!isComplete || mayBeRestored(object, image())) return
       try {
         await pass.store.delete(object.key)

@@ -61,6 +61,7 @@ interface Loss extends OffsetRange {
 }
 
 export class RemoteLogRepair {
+  /** Its `kind` is `leader` once it serves, and `loading` while its log is still behind the objects or diverges from them. */
   readonly #role: ElectedLeader
   readonly #writer: RemoteLogWriter
   readonly #context: TieringContext
@@ -151,6 +152,7 @@ export class RemoteLogRepair {
       for (const { name } of replacements)
         environment.log.warn('remote-object-repaired', { topicId, partition, name, isReplaced: true })
     }
+    // This throws unless the store has the object that marks it as this cluster's. A wrong or unmounted store would lack every object.
     if (losses.length > 0) await reporter.requireOwnStore()
     await reporter.report({
       type: 'log-examined',
@@ -198,7 +200,7 @@ export class RemoteLogRepair {
   }
 }
 
-/** Charges a third of the bytes against the rate limit of uploads, as each pass of an upload does. */
+/** Charges a third of the bytes against the rate limit of uploads, as an upload does in each of its passes: scan, checksum and send. */
 function throttleRepair({ uploader, settings }: TieringContext, bytes: number): Promise<void> {
   return uploader.throttle(bytes / 3, settings.remote.access.timeoutMs / 4)
 }
