@@ -146,6 +146,7 @@ async function drain(id: string, options: DrainOptions, terminal: Terminal): Pro
   }
   return withClient(options, terminal, async (client) => {
     if (options.dryRun !== true) return drainAll(client, wanted, terminal)
+    // With `movesMax: 0`, the call only returns the plan.
     const plan = await client.admin.brokers.drain({ ...wanted, movesMax: 0 })
     for (const { topic, partition, replicas } of plan.moves)
       terminal.stdout.write(`${topic}/${partition} to ${replicas!.join(',')}\n`)
@@ -169,10 +170,13 @@ async function drainAll(client: Client, wanted: Wanted, terminal: Terminal): Pro
     terminal,
     () => `${progressBar(1 - left / total)}  ${plural(left, 'replica')} left on broker ${broker}`,
   )
+  // It prints an obstacle once, when two rounds in a row have found it.
   const printObstacles = obstaclePrinter((text) => progress.printLine(text))
   // The sizes in a reason change from round to round, so a partition keeps its first one.
   let reasons = new Map<string, string>()
   const round = async (): Promise<MoveRound<number>> => {
+    // Each call plans anew, and starts as many of the planned `moves` as `movesMax` allows. `results` has one entry for each that it tried
+    // to start. `underWay` counts the moves that were in progress already, and `waiting` has those of them that cannot go on for now.
     const drained = await client.admin.brokers.drain(wanted)
     left = drained.moves.length + drained.underWay + drained.stuck.length
     total = Math.max(total, left)
@@ -188,6 +192,7 @@ async function drainAll(client: Client, wanted: Wanted, terminal: Terminal): Pro
     return { outcome: reportOutcome(outcome, { broker, drained }, terminal) }
   }
   try {
+    // This repeats the round, with short pauses, until it returns an `outcome`.
     return await followMoves(round, (ms) => delay(ms, undefined, { signal: terminal.interrupted }))
   } catch (error) {
     if (!terminal.interrupted.aborted) throw error

@@ -1,6 +1,10 @@
 // `vltava completion` prints the completion script of a shell. At each Tab the script passes the command line to `vltava __complete`
 // (completion/complete.ts), and treats its response as plain text. The names of topics and groups come from other users, so they must never
 // reach `eval`, `compgen -W` or an unquoted expansion.
+//
+// The arguments of `__complete` are the shell, the command line up to the cursor, and the rest of it. Bash adds the text that it will
+// replace, and COMP_TYPE. The first line of the response is a directive, and each further line a candidate. The shell adds a space after
+// one of the `words`, but not after one of the `prefixes`. For `file` and `directory`, it finds the candidates itself.
 import type { Command } from 'commander'
 import { SHELLS, type Shell } from './completion/shell-words.ts'
 import type { RunAction } from './terminal/command-entry.ts'

@@ -149,6 +149,7 @@ async function list(name: string | undefined, options: ListOptions, terminal: Te
     const selection = await select(client, address, options)
     const letters = client.deadLetters.stream({ ...selection, all: options.all })
     const header = `LETTER${options.all === true ? ' STATE' : ''} TIME SOURCE GROUP ATTEMPTS KEY ERROR`
+    // The count is one more than the limit if letters were left out.
     const count = await printListing(
       letters,
       {
@@ -160,6 +161,7 @@ async function list(name: string | undefined, options: ListOptions, terminal: Te
       },
       terminal,
     )
+    // `expired` counts the letters that were deleted while pending. `isUpperBound` means that not every letter was read for the counts.
     const { pending, total, expired, isUpperBound } = await client.deadLetters.describe(selection)
     const bound = isUpperBound ? 'up to ' : ''
     if (limit !== null && count > limit)
@@ -174,6 +176,7 @@ async function list(name: string | undefined, options: ListOptions, terminal: Te
 }
 
 async function listTopics(options: CommonOptions, terminal: Terminal): Promise<number> {
+  // `isComplete` is false if ACLs may hide topics from this user. `confirmNothingHidden` then says so on stderr.
   const [topics, isComplete] = await withClient(
     options,
     terminal,

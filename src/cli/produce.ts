@@ -1,6 +1,7 @@
 // `vltava produce` sends records from its arguments, a file or standard input. This file checks the options, and records/produce-input.ts
 // reads the input. Normally each record is sent on its own (records/produce-run.ts). With an id or a condition, the whole input is one
 // "append", which is stored completely or not at all (records/append-run.ts). A key's "version" identifies its latest record.
+// With --input json, the input can be what `consume --json` has read from a source topic. The topic that is written is then the "copy".
 import type { Command } from 'commander'
 import { duration } from '../base/display.ts'
 import { DURATION_FORMS, parseDurationMs } from '../base/units.ts'
@@ -218,6 +219,8 @@ const PRODUCER_PROPERTIES = clientProperties({
   'transactional.id': { otherwise: 'there is no option for transactions; they need the client library' },
 })
 
+// The options of kcat, rpk and Kafka's tools that this command knows without listing them in its help. Each is an alias, is ignored, is
+// translated into the command's own options, or is refused with the given advice.
 const PRODUCE_SPELLINGS: Spellings = {
   aliases: {
     '--tombstone': '--null',
@@ -490,6 +493,7 @@ async function send(client: Client, sending: Sending): Promise<number> {
     await producer.flush()
     return await hasHistory(client, topic, key)
   }
+  // `refusingPendingErasures` throws at such an erasure if the copy has records of the key, because the copy does not repeat erasures.
   return run.run(isIndexed ? refusingPendingErasures(input, isInCopy) : input)
 }
 

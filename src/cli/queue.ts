@@ -173,6 +173,7 @@ async function printCounts(
 ): Promise<void> {
   const count = ({ queue }: QueueListing): Promise<QueueDescription | null> =>
     admin.describe(queue, { timeoutMs: COUNT_TIMEOUT_MS }).catch((thrown: unknown) => {
+      // This rethrows ABORTED and CLOSED. Any other error only leaves the counts unknown.
       unlessCallEnded(thrown)
       return null
     })

@@ -70,12 +70,14 @@ async function list(topic: string | undefined, options: ListOptions, terminal: T
     const onlyCounts = topic === undefined && timerId === undefined && given === null && !schedulesOnly
     if (onlyCounts) {
       const counts = await admin.timers.count()
+      // If ACLs may hide some of the topics, this says so on stderr and returns false.
       const isComplete = await confirmNothingHidden(admin, 'topics with timers', terminal)
       if (counts.length === 0 && isComplete && !json)
         printToStderr(terminal, 'No timer is pending. "vltava produce <topic> --delay 10m" makes one.')
       return printCounts(counts, json, terminal)
     }
     const limit = given ?? (json ? null : DEFAULT_TABLE_LIMIT)
+    // The count is one more than the limit if timers were left out.
     const count = await printListing(
       admin.timers.stream({ topic, timerId, schedulesOnly }),
       { json, limit, toJson: timerToJson, toRow: (timer) => timer, toTable: timerTable },
@@ -143,6 +145,7 @@ async function cancel(
   for (const id of ids) checkTimerId(id)
   const results: { topic: string; timerId: string; outcome: CancellationOutcome }[] = []
   await withClient(options, terminal, async (client) => {
+    // This call only makes the command fail if the topic cannot be found.
     await client.admin.describeTopic(topic)
     for (const timerId of new Set(ids)) {
       const timer = { topic, timerId, dueMs: null }

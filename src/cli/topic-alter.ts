@@ -83,6 +83,8 @@ export function addAlterCommand(command: Command, run: RunAction): void {
       ),
     )
     .action(run(alter))
+  // Adds the options of kcat, rpk and Kafka's tools, without listing them in the help. An alias is another name of an option, a translated
+  // flag sets this command's own options, and a refused flag fails with the given advice.
   withSpellings(command, ADMIN_SPELLINGS, {
     aliases: {
       '-t': '--topic',
@@ -118,6 +120,7 @@ async function alter(topics: readonly string[], options: AlterOptions, terminal:
   const { parseConfigChange, withStoredNoLimits } = await import('./config.ts')
   const typed = hasConfigs ? { topic: name, ...parseConfigChange(given, '--config') } : null
   return await withClient(options, terminal, async ({ admin }) => {
+    // A value that was typed as "no limit" becomes the number that means this for its config.
     const change = typed && (await withStoredNoLimits(admin, { kind: 'topic', topic: name }, typed))
     // Validate the new factor before anything changes. But a new min.insync.replicas may be what allows it, so it is then checked only
     // later.
@@ -129,6 +132,7 @@ async function alter(topics: readonly string[], options: AlterOptions, terminal:
           replicationFactor: factor.replicationFactor,
           validateOnly: true,
         })
+    // If the new configs would delete records, this asks the user, and throws without consent.
     if (change !== null && options.yes !== true) await confirmDeletion(admin, change, terminal)
     if (partitions !== null) {
       // Partitions cannot be removed again, so a wrong config must be found first.
@@ -164,6 +168,7 @@ function parseFactorChange(topics: readonly string[], options: AlterOptions): Fa
 
 async function changeFactor(admin: Admin, change: FactorChange, terminal: Terminal): Promise<number> {
   const { topics, waits, throttle } = change
+  // Tells the user about a replication throttle in the brokers' settings, which one of Kafka's tools may have left behind.
   await noteBrokerThrottle(admin, terminal)
   // Start the change of every topic before waiting for any, or an interrupted wait would leave some of them unchanged.
   // `follow` sets the factor again, so a single topic that is waited for needs no start here.

@@ -5,6 +5,10 @@
 //
 // To prune is to delete what the file does not list, which happens only on request. Otherwise the plan lists it as an extra. An observer is
 // an asynchronous replica, which never joins the ISR.
+//
+// A topic's *overrides* are the configs that are set on the topic itself, and resolving lays them over the cluster's defaults. A topic may
+// still have the default retention.ms of the release that created it, which `withOldDefault` puts into the resolved configs. An existing
+// topic's `replicaCounts` are the distinct counts among its partitions, the highest replication factor first.
 import { formatCount, operand, plural } from '../../base/display.ts'
 import { recordLossWarnings, withOldDefault } from '../../client/admin/retention/config-changes.ts'
 import {
@@ -37,6 +41,7 @@ import {
 import { type DesiredTopic, plainConfigs } from './apply-file.ts'
 import { type Change, diffValues, type Plan, type PlanOptions, type ValueChange } from './changes.ts'
 
+// A key index (`key.index=true`) lets clients read a topic by key. It needs each key to be in the partition that its hash selects.
 const KEY_CHECK_WARNING =
   'The key index is permanent. The brokers first read the whole topic, and refuse it if a key is in the wrong partition.'
 
@@ -191,6 +196,7 @@ class TopicPlanner {
     // Workers create their dead-letter and retry topics themselves, so files rarely list them, and they hold unprocessed records.
     const isProtected = hasWorkerTopicPrefix(name)
     if (pruneTopics.includes(name) || (prune.includes('topics') && !isProtected)) {
+      // An ACL on the cluster can allow the deletion too, without one on the topic.
       if (!this.#actual.permissions.deletableThroughCluster?.includes(name))
         this.requirePermission('delete', { name, line: null })
       this.#plan.changes.push({
@@ -357,6 +363,7 @@ class TopicPlanner {
     const refusals = topicRefusals({
       name,
       before: found && resolved(found.configs),
+      // The rules look at the number of partitions and at their objects in the object store. Only the number is given here.
       partitions: Array.from({ length: partitions?.value ?? found?.partitions ?? 1 }, () => ({})),
       after: resolved(after),
       hasObjectStore: this.#actual.hasObjectStore,

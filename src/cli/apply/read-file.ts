@@ -1,5 +1,8 @@
 // Reads the YAML file of `vltava apply`, which declares the desired topics, groups, ACLs, quotas and broker settings. It finds every
 // problem that can be found without a cluster. `reader.report` collects a problem and returns null, so reading goes on after one.
+//
+// `reader.check` runs a validation, and reports what it throws in the same way. `reader.fields` returns the known keys of a map and reports
+// the others; its optional callback gives the advice for an unknown key.
 import { withPlainNumbers } from '../../client/common/config-text.ts'
 import { checkGroupConfigValue, GROUP_CONFIGS } from '../../core/metadata/settings/group-configs.ts'
 import {
@@ -71,6 +74,7 @@ const GROUP_CONFIG_RULES: ConfigRules = {
   example: 'share.delivery.count.limit: 10',
   names: Object.keys(GROUP_CONFIGS),
   isKnown: (name) => Object.hasOwn(GROUP_CONFIGS, name),
+  // null leaves out the ranges that the controllers' settings define, because only the cluster knows them.
   canonicalValue: (name, value) => checkGroupConfigValue(name, value, null),
 }
 
@@ -90,6 +94,7 @@ export function readApplyFile(
   const text = decodeYaml(bytes)
   const root = isIntact(text, reader) ? parseYamlTree(text, reader.problems) : null
   const desired = root === null ? null : readSections(root, reader)
+  // An export has this key if ACLs hid something from the user who made it.
   const partialMark = root?.kind === 'map' ? root.entries.get(PARTIAL_EXPORT_KEY) : undefined
   if (prunesTopics && partialMark !== undefined)
     reader.report(
@@ -218,6 +223,7 @@ function readConfigs(given: YamlValue | undefined, rules: ConfigRules, reader: V
         ].flat()
     if (parts.length === 0) continue
     const text = parts.map((part) => part.value).join(',')
+    // `withPlainNumbers` turns a value with a unit, such as 7d, into the number that is stored.
     const canonical = reader.check(line, () =>
       rules.canonicalValue(name, withPlainNumbers({ [name]: text })[name]!),
     )

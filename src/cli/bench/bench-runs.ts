@@ -50,6 +50,7 @@ export async function runLatency(
     for await (const batch of consumer.batches()) {
       for (const { value } of batch.records) {
         const dueMs = values.scheduledSendTimeMsOf(value)
+        // A value without a send time was not written by this run.
         if (dueMs === null) continue
         stats.record(keys.sizeBytes + load.sizeBytes, dueMs)
         activeMs = performance.now()
@@ -64,6 +65,7 @@ export async function runLatency(
       shouldStop: () => consumer.isClosed,
     })
     activeMs = performance.now()
+    // `stats.record` raises `stats.records`, so here that is the number of records that the consumer has received.
     while (stats.records < acknowledged && !consumer.isClosed) {
       if (performance.now() - activeMs >= idleTimeoutMs) {
         stats.failed = acknowledged - stats.records
@@ -124,6 +126,7 @@ async function sendLoad(
     for await (const { count, firstDueMs, recordIntervalMs } of scheduleSends(load)) {
       if (firstError !== null || hooks.shouldStop()) break
       const producer = producers[nextProducer++ % producers.length]!
+      // The interval is 0 if the load has no rate limit. These records then have the same due time, and can share a callback.
       const shared = recordIntervalMs === 0 ? onSettledFor(firstDueMs) : null
       for (let i = 0; i < count; i++) {
         const dueMs = firstDueMs + i * recordIntervalMs

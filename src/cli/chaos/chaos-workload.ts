@@ -1,5 +1,8 @@
 // The workload of a chaos run (JEP-1 in docs/internals/hazards.md): producers send unique values, consumers read them, and clients crash at
 // random.
+//
+// The `Recorded` classes wrap real producers and consumers. They write each operation and its outcome into the `recorder`, whose history is
+// checked after the run.
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Clock } from '../../base/clock.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
@@ -148,6 +151,8 @@ export class ChaosWorkload {
     return this.#withCrashingClients(this.#consumersAbort.signal, random, async (client, isRunning) => {
       const consumer = this.#createConsumer(client, random)
       const poll = (): Promise<void> => backOffOnFailure(consumer.poll({ timeoutMs: POLL_TIMEOUT_MS }))
+      // The loop sometimes switches to a random subset of the partitions. With `last`, it then continues after the last record that it
+      // read, and starts newly assigned partitions at their beginning.
       await consumeLoop(consumer, { random, keys: this.partitionKeys, isRunning, from: ['last'] }, poll)
       return consumer
     })

@@ -1,4 +1,8 @@
 // vltava cluster balance: spreads replicas and preferred leaders evenly over the brokers.
+//
+// A plan has the `moves` to make, and has `skipped` the partitions that lack a leader, an in-sync replica or the disk space for a better
+// spread. `underWay` counts the reassignments in progress. A run first waits for earlier reassignments, and its progress has a null `plan`
+// until then.
 import type { Command } from 'commander'
 import { formatByteSize, formatCount, plural } from '../../base/display.ts'
 import type { Admin } from '../../client/admin/admin.ts'
@@ -177,6 +181,10 @@ function describeMoves(plan: BalancePlan): string {
   return `move ${plural(copies, 'replica')} (${formatByteSize(totalBytes(plan))}) and change ${plural(leaders, 'preferred leader')}`
 }
 
+/**
+ * A `restriction` says why a broker gains no replicas, as when it is fenced or cordoned. A broker that is short of space has far less free
+ * disk space than the others.
+ */
 function brokerTable({ brokers }: BalancePlan): string {
   const hasRacks = brokers.some(({ rack }) => rack !== null)
   const hasHosts = new Set(brokers.flatMap(({ host }) => host ?? [])).size > 1

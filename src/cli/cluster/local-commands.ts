@@ -142,6 +142,7 @@ async function up(options: UpOptions, terminal: Terminal): Promise<number> {
   )
   const { fromSetFlags, config } = parseUpSettings(options.set, terminal.env)
   const kafkaPort = firstKafkaPort(options, config)
+  // null if no gateway is wanted, or if it runs already.
   const gatewayPort = await portForGateway(options)
   const cluster = await createOrLoadCluster(options, config, kafkaPort)
   const settings = { ...fromSetFlags, 'auto.finalize': autoFinalize(options, config, cluster) }
@@ -198,6 +199,7 @@ function firstKafkaPort({ kafkaPort }: UpOptions, config: NodeConfig): number | 
   if (kafkaPort === undefined && !config.named.has('kafka.listener.port')) return null
   const setting = config.integers['kafka.listener.port']
   const option = kafkaPort === undefined ? 'kafka.listener.port' : '--kafka-port'
+  // The maximum leaves room for the consecutive ports of 9 brokers, as it does for --base-port.
   return parseInteger(kafkaPort ?? String(setting), { option, min: -1, max: PORT_MAX - 8 })
 }
 
@@ -316,6 +318,7 @@ interface BrokerStatus {
   readonly kafka: string | null
   readonly pid: number | null
   readonly state: 'up' | 'fenced' | 'down' | 'incompatible'
+  /** Set on a standby, a node that copies every partition for disaster recovery. */
   readonly isStandby?: true
 }
 
@@ -422,6 +425,7 @@ async function remoteStatus(options: CommonOptions, terminal: Terminal): Promise
 /** The status of the local cluster. A running broker that does not respond is reported as fenced. */
 export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatus> {
   const running = cluster.runningNodes()
+  // `refusals` has an error message for each running broker whose version is incompatible with this command's, by broker id.
   const refusals = await fetchVersionRefusals(cluster)
   const urls = running.filter(({ id }) => !refusals.has(id)).map((node) => node.url)
   const response =

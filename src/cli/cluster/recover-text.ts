@@ -4,6 +4,7 @@
 //
 // The survivor is a controller or a standby, which is a node that copies the whole cluster and never leads or votes. A standby's consistent
 // point, or "point", is the latest set of log end offsets, one for each partition, that it has on disk and that splits no transaction.
+// The kept brokers are those named with `--keep-brokers`: they still have their disks, and will join the recovered cluster.
 import { byteSize, duration, formatCount, plural, utcText } from '../../base/display.ts'
 import type {
   LocalLog,
@@ -69,6 +70,7 @@ export function recoveredText(report: RecoveryReport): string {
     'When those nodes run, give the offline partitions leaders: `vltava partition elect --all --unclean`.'
   const standbys = report.otherCopies.filter(({ isStandby }) => isStandby).map((copy) => copy.nodeId)
   const restart = `The standbys (${standbys.join(', ')}) exit when they reach it. Start them again on their data, with this release, and they rejoin by themselves.`
+  // The awaited brokers stay registered, because they are kept or have replicas of offline partitions.
   const hasOffline = awaitedBrokers.length > 0
   const steps = [
     `Start node ${nodeId} with its usual settings. It is the only voter.`,
@@ -153,6 +155,10 @@ function partitionsText(partitions: readonly PartitionAssessment[]): string {
     .join(', ')
 }
 
+/**
+ * `startOffset` and `endOffset` are those of the survivor's log, and null without one. `remoteEndOffset` is the end of the partition's
+ * records in the object store, and null if it has none there.
+ */
 function partitionDetail(assessed: PartitionAssessment): string {
   const { outcome, replicas, startOffset, endOffset, remoteEndOffset, damagedRecords } = assessed
   const stored = remoteEndOffset === null ? [] : [`in the object store up to ${remoteEndOffset}`]
@@ -254,6 +260,11 @@ function objectionsText({ objections, isForced }: RecoveryReport): string {
     .join('\n')
 }
 
+/**
+ * Describes another node's data. It is `no-better` if this node has all of its records, and `mixed` if each has records that the other
+ * lacks. It is `better` if it lacks none of this node's records, and has more records or later metadata. `pointAtMs` is null unless it was
+ * compared at its point.
+ */
 function comparisonText(copy: Compared): string {
   const { nodeId, verdict, offsetsOnlyThere, offsetsOnlyHere, isRecoverable, pointAtMs } = copy
   const name = `${nameOf(copy)}${pointAtMs === null ? '' : `, with its point from ${utcText(pointAtMs)},`}`

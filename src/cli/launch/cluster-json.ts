@@ -28,7 +28,7 @@ export interface ClusterJson {
   readonly nodes: readonly RecordedNode[]
   /** Set by `cluster up --gateway`. */
   readonly gateway?: RecordedGateway | undefined
-  /** Set by `cluster up --no-finalize`. */
+  /** Set by `cluster up --no-finalize`: the cluster writes no format that would prevent a return to release 0.6.0. */
   readonly neverFinalizes?: boolean
 }
 
@@ -72,6 +72,7 @@ function isValidNode({ id, port, process: broker }: RecordedNode): boolean {
   if (!isUpTo(id, ID_MAX) || !isUpTo(port, PORT_MAX)) return false
   if (broker === null) return true
   // kill(2) takes 0 and negative pids for whole groups of processes.
+  // The launch id is a random value that the broker got on its command line, and that identifies its process.
   return (
     isUpTo(broker.pid, ID_MAX) && (broker.launchId === undefined || /^[0-9a-f]{32}$/.test(broker.launchId))
   )
@@ -127,6 +128,7 @@ export async function otherClusterNotice(
     path: '/readyz',
     timeoutMs: PROBE_TIMEOUT_MS,
   })
+  // A string means that nothing has responded in time, or that the response is not from a Vltava node.
   if (typeof response === 'string') return null
   return `Using the local cluster of this directory (${host}:${runningPorts[0]}). Another cluster responds at ${host}:${defaultPort}; to use that one, pass ${remedy}.`
 }

@@ -1,4 +1,6 @@
 // Spawns and signals the brokers of a local cluster. Invariant: only a process that is proven to be the broker gets a signal.
+// Pids are reused, so the proof is the start time of the process on Linux. Elsewhere it is the *launch id*, a random id of one start, which
+// is in the broker's command line, and on Windows in the name of a pipe that the broker or its launcher holds.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, existsSync, fstatSync, openSync, readFileSync, readSync } from 'node:fs'
 import { join } from 'node:path'
@@ -65,6 +67,8 @@ export class BrokerProcesses {
   async probe(node: LocalNode): Promise<ProcessState> {
     const state = this.state(node)
     if (state !== 'unverified') return state
+    // `http` means that another HTTP server has answered, and `silence` that no HTTP response came. A broker answers with its `runId`,
+    // which identifies its process, and which it also writes into the lock file of its data directory.
     const response = await fetchReadyz(node.port)
     if (response === 'http') return 'stopped'
     if (response === 'silence') return (await isInUse(node.port)) ? 'unverified' : 'stopped'

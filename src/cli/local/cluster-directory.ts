@@ -2,6 +2,9 @@
 // so the directory can be renamed or copied, and the nodes of a copy count as stopped.
 //
 // The cluster may share its directory with unrelated files, as with `--data-dir .`, and must not overwrite or delete those.
+//
+// A local cluster is one that `vltava cluster up` runs on this machine. It may include a gateway, the process that serves topics over HTTP.
+// It uses TLS if its directory has a tls/ directory (`hasLocalTls`).
 import { lstatSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { GIT_IGNORE_NAME, GIT_IGNORE_TEXT } from '../../io/storage/directory/git-ignore.ts'
@@ -38,6 +41,7 @@ export interface LocalNode {
 export interface ParsedClusterFile {
   readonly nodes: readonly LocalNode[]
   readonly gateway: LocalNode | null
+  /** Set by `cluster up --no-finalize`: the cluster writes no format that would prevent a return to release 0.6.0. */
   readonly neverFinalizes: boolean
   /** If this directory was copied from another cluster, that cluster's node processes; otherwise null. */
   readonly copiedClusterProcesses: readonly LocalNode['process'][] | null
@@ -113,6 +117,7 @@ export function secretFilePath(dataDir: string): string {
 }
 
 export function requiresAuth(dataDir: string): boolean {
+  // A marker that cannot be checked, for example for lack of permission, counts as present.
   return mayExist(authEnabledMarkerPath(dataDir))
 }
 

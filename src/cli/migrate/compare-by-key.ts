@@ -1,6 +1,11 @@
 // For `vltava migrate verify`: compares a compacted partition on the source cluster with its copy on the target. The two clusters compact
 // at different times, so only the latest record of each key must be the same. The comparison also translates each group's committed offset
 // into the target offset from which the group would skip nothing.
+//
+// A record's `digest` is a hash of its key, value, headers and timestamp, and `shortHash` is the first 48 bits of a digest. A record that
+// only the target has is *unverified*: the source may have deleted it, but nothing proves that. A *doubt* is a sentence that says why a
+// deletion cannot explain such a record, and is empty if there is none. A `DeletionBudget` returns a doubt once it has taken more distinct
+// records than the source can have deleted.
 
 import { countWhile } from '../../base/collections.ts'
 import { plural } from '../../base/display.ts'
@@ -148,6 +153,7 @@ class KeyTotals {
       } else if (!(record.isTombstone && copy.isTombstone)) note(this.#changed, record)
       if (record.isTombstone) continue
       tally.sourceRecords++
+      // With the multiplier 1, the hash does not depend on the order of the keys. It is only displayed.
       tally.sourceHash = extendHash(tally.sourceHash, record.digest, 1)
     }
     for (const [key, record] of target) {
@@ -166,6 +172,7 @@ class KeyTotals {
     const pair = this.#pair
     const [onSource, onTarget, matched] = [this.#onlyOnSource, this.#onlyOnTarget, this.#matchedOnSource]
     // With "compact,delete", either side may have deleted whole old segments that the other still has.
+    // `isExpired` says whether the source's own retention, by age or by size, is due to delete those records too.
     const isTargetTrimmed =
       pair.target.startOffset > 0 &&
       onSource.maxOffset < matched.minOffset &&

@@ -8,6 +8,9 @@
 // The target may lack only the source's oldest records if they have expired, and the duplicates that `sourceDuplicatesBefore` allows.
 //
 // The comparison also translates each group's committed offset into the target offset of the group's first unread record.
+//
+// A digest is a hash of a record's key, value, headers and timestamp. The result counts old records that retention has deleted on the other
+// side as `trimmed`. `isExpired` says whether the source's own retention, by age or by size, is due to delete such records.
 
 import { plural } from '../../base/display.ts'
 import { MIGRATE_DUPLICATE_WINDOW_RECORDS } from '../../model/limits.ts'
@@ -52,6 +55,7 @@ interface OrderOptions {
    * Set when Vltava is copied back to Kafka. Below this offset, the source may have duplicates from the first copy, which the target lacks.
    */
   readonly sourceDuplicatesBefore?: number | undefined
+  /** How many of the latest records are remembered to recognize duplicates. */
   readonly windowRecords?: number
 }
 
@@ -115,6 +119,7 @@ class Matcher {
   #lastMatch: Checkpoint | null = null
   /** The last record that the target's cursor has passed. It differs from the last match while MirrorMaker is partway through a repeat. */
   #lastTargetDigest: string | null
+  /** Counts the old records of the target, and objects once they are more than the source has offsets before its start. */
   readonly #deletionBudget: DeletionBudget
   /** The digest of the first match; null before it, and in a run that resumes from a checkpoint. */
   #firstDigest: string | null = null
@@ -235,6 +240,7 @@ class Matcher {
     state.matched++
     state.sourceRecords++
     state.targetRecords++
+    // The multiplier 31 makes the hashes depend on the order of the records. They are only displayed.
     state.sourceHash = extendHash(state.sourceHash, source.digest, 31)
     state.targetHash = extendHash(state.targetHash, target.digest, 31)
     state.sourceOffset = source.offset + 1

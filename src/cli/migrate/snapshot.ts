@@ -65,6 +65,7 @@ export async function takeSnapshot(sides: Sides, selection: Selection): Promise<
     ({ name, type }) => type !== 'share' && !isExcluded(name),
   )
   const targetListings = await listGroups(target)
+  // MirrorMaker 2 copies the records. Its processes form this group on the target, so the group is active while they run.
   const mirrorGroup = mirrorGroupOf(sides.source.alias)
   // The order of these reads matters. Groups come before logs, so that no committed offset is beyond the end of its log. The target's logs
   // come before the source's, so that the target has no record beyond the source's end.

@@ -2,6 +2,8 @@
 // has stopped. It prepares the "way back", which is a MirrorMaker that copies later records from Vltava to Kafka. It then commits the
 // groups' exact offsets on the target, and gives the topics their final configs. With --back, it prepares no way back and changes no
 // configs. Every step can be repeated, so a run that fails halfway is simply run again.
+//
+// A group's *exact offset* is the offset on the target at which it neither skips nor repeats a record.
 
 import { forEachConcurrently } from '../../base/async/concurrency.ts'
 import { groupBy } from '../../base/collections.ts'
@@ -44,6 +46,10 @@ const MIRROR_RUNNING: Finding = {
   subjects: [],
 }
 
+/**
+ * `withVerification` compares the two clusters, and with --wait repeats that while `problemsOf` has problems that waiting can fix. It then
+ * calls `finish`. A group's offset that is missing on the target, or would skip records, is no problem, because the switch replaces it.
+ */
 export function runSwitch(options: SwitchOptions, terminal: Terminal): Promise<number> {
   return withVerification(options, terminal, {
     problemsOf(verdict, { isMirrorRunning }) {
@@ -54,6 +60,7 @@ export function runSwitch(options: SwitchOptions, terminal: Terminal): Promise<n
       if (verification.verdict.problems.length > 0)
         return reportVerdict(verification.verdict, options, terminal)
       const isBack = options.back === true
+      // Rename the properties file of the stopped MirrorMaker, so that it cannot be started again with it.
       verification.files.retireMirror(verification.sides)
       const wayBackFile = !isBack && options.wayBack ? await prepareWayBack(verification) : null
       const verdict = await commitExactOffsets(verification)

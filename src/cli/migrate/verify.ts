@@ -1,5 +1,9 @@
 // `vltava migrate verify` compares the source cluster with MirrorMaker's copy on the target, and reports whether clients can safely switch.
 // `vltava migrate switch` starts with the same verification.
+//
+// The source is Kafka and the target is Vltava, unless --back swaps them. A *snapshot* has the topics, log offsets and groups of both. The
+// *verdict* lists the problems that prevent a switch, such as a copy that is behind or differs, or a partition that changed between two
+// snapshots.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { forEachConcurrently } from '../../base/async/concurrency.ts'
@@ -242,6 +246,7 @@ class Verifier {
 }
 
 function unknown(detail: string): Comparison {
+  // `translations` would map each committed offset of the source to the same place in the target's log.
   return { ...EMPTY_TALLY, status: 'unknown', detail, translations: new Map() }
 }
 
@@ -291,6 +296,8 @@ export function verdictJson({
       detail: one.detail,
       source: { records: one.sourceRecords, hash: formatHash(one.sourceHash) },
       target: { records: one.targetRecords, hash: formatHash(one.targetHash) },
+      // `duplicates` counts the records that MirrorMaker copied again, and `trimmed` those that retention has deleted on one side only.
+      // `unverified` counts the records that only the target has, and that the source may have deleted.
       duplicates: one.duplicates,
       trimmed: one.trimmed,
       unverified: one.unverified,
@@ -335,6 +342,7 @@ function verdictTables({ partitions, offsets }: Verdict, paint: Paint): string {
 function groupSummary(offsets: readonly OffsetVerdict[]): string {
   const byStatus = groupBy(offsets, ({ status }) => status)
   const parts = [...byStatus].map(([status, ofStatus]) => {
+    // The group has committed `targetOffset` on the target. At `exactOffset`, it would neither skip nor repeat a record.
     const distance = ofStatus.reduce((sum, one) => sum + Math.abs(one.exactOffset! - one.targetOffset!), 0)
     if (status === 'rereads' || status === 'skips') return `${status} up to ${plural(distance, 'record')}`
     return byStatus.size === 1 ? status : `${ofStatus.length} ${status}`

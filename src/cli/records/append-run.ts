@@ -43,6 +43,7 @@ export async function runAppend(client: Client, run: AppendRun, terminal: Termin
   const result = await topic.append(key, values, { ...options, ...shared }).catch(toVltavaError)
   if (result instanceof VltavaError) {
     const { code, definite, message, currentVersion, endOffset } = result
+    // Unless the error is `definite`, the records may have been stored.
     if (code !== 'CONDITION_FAILED' || !definite) throw result
     printToStderr(terminal, `${message} Nothing was stored.`)
     if (isJson) printJson(terminal, { records: 0, conditionFailed: true, currentVersion, endOffset })
@@ -72,6 +73,7 @@ async function readWholeInput({
   for await (const records of input)
     for (const read of records) {
       const { line, record, problem } = read
+      // Skip the lines that --lines leaves out. `requireAllFound` later throws if it names lines that the input lacks.
       if (lines.take(read) === null) continue
       if (record === null) throw inputError(line, problem ?? 'invalid record')
       const fields = sharedFieldsOf({ ...record, partition: options.partition ?? record.partition }, line)
@@ -102,6 +104,7 @@ function sharedFieldsOf(
 ): SharedFields {
   const byName = new Map<string, Uint8Array>()
   for (const { key: name, value } of headers) {
+    // A consumed record may carry the id of the append that stored it. Drop that, because this append writes its own id there.
     if (name === ID_HEADER) continue
     if (value === null || byName.has(name))
       throw inputError(

@@ -32,6 +32,10 @@ export async function* readCsv<Result>(
 
 class CsvReader<Result> {
   readonly #options: CsvOptions<Result>
+  /**
+   * Null until the header has been read. In its `columns`, null is a column without a name, whose cells must be blank. `isPadded` says that
+   * spaces around cells are no data. `fieldColumns` has the indexes of the columns that give the key and the timestamp.
+   */
   #header: CsvHeader | null = null
   /** For each column, its name as the start of a JSON member. */
   #members: readonly (string | null)[] = []
@@ -75,6 +79,7 @@ class CsvReader<Result> {
     const skippedRows = this.#header === null ? this.#readHeader(text) : 0
     this.#openRow = text
     if (this.#header === null) return []
+    // `data` has the cells of each complete row, and `meta.cursor` is where those rows end. An error names a row with a misplaced quote.
     const { data, errors, meta } = parseRows(text, this.#header.separator)
     const results: Result[] = []
     for (const [i, row] of data.slice(0, errors[0]?.row).entries()) {

@@ -12,6 +12,11 @@ import { parseDelimiter, parsePair } from '../terminal/text-options.ts'
 import type { InputForm, InputRecords, ReaderOptions } from './record-reader.ts'
 
 const LF = 0x0a
+/**
+ * The values of --input. `text` and `bytes` make a record of each line, but `bytes` skips the decoding and the checks for mistakes. `csv`
+ * makes one of each row, and `objects` one of each JSON value. `json` reads whole records as `consume --json` prints them. `whole` sends
+ * the entire input as one record.
+ */
 const FORMS: readonly InputForm[] = ['text', 'csv', 'objects', 'json', 'bytes', 'whole']
 
 export interface InputFlags {
@@ -69,6 +74,7 @@ export function parseInputFlags(flags: InputFlags): InputOptions {
       return { key: name, value }
     }),
     emptyIsNull: flags.null === true,
+    // Input that begins like `[1,2]` is then an array of records. In a file of JSON lines, it is a line with one record.
     splitsAnyArray: form === 'objects' && !/\.(?:jsonl|ndjson)(?:\.gz)?$/i.test(flags.file ?? ''),
     // kcat skips an empty line, so a command line that was written for it must not turn one into a tombstone.
     skipsEmptyLines: flags.null === true && (flags.P === true || flags.topic !== undefined),

@@ -2,6 +2,8 @@
 // without doubles. The elements of a JSON array count as one line each, because they may share a line, or gain one when they are corrected.
 // A line is "in doubt" if its record was sent and the outcome is unknown. The next run looks for such records in the topic
 // (unknown-records.ts).
+//
+// `Ranges` are lists of `[first, last]` pairs, both inclusive. `last` is Infinity for a range that goes on to the end of the input.
 
 import { mkdtemp, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -37,6 +39,7 @@ export interface WantedLines {
   readonly check?: RunCheck | undefined
   /** Includes the lines in doubt. */
   readonly lines: Ranges
+  /** The lines in doubt, and for each partition the offsets at which their records can be; null if there are none. */
   readonly doubt: Doubt | null
   /** The file that the lines come from. */
   readonly path?: string
@@ -95,6 +98,7 @@ export class LineSelection {
    */
   take({ line, element, record }: InputRecord): InputCheck | null {
     const { lines } = this.#wanted
+    // `element` is set for an element of a JSON array, which gets the next number instead of that of its line.
     const taken = {
       line: Math.max(element === undefined ? line : 0, this.#lastLine + 1),
       checksum: this.#checksum,

@@ -1,6 +1,9 @@
 // Sends the parsed input of `vltava produce`, counts the outcomes, and prints the summary. A record that is refused does not stop the
 // others. A cluster that does not take records ends the run, so that what is left can be sent later, in order. The run then prints a value
 // for --lines with which the next run continues. A "copy" is a run whose input is the output of `consume --json`.
+//
+// A *timer* is a record that is published later, with --delay or --at. An error is *definite* if its record is certainly not stored;
+// otherwise the outcome is unknown.
 import { formatByteSize, formatCount, plural, printableLine } from '../../base/display.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../../client/common/records.ts'
 import { Producer } from '../../client/producer/producer.ts'
@@ -109,6 +112,8 @@ export class ProduceRun {
     const notice = new BlockedProducerReporter(producer, (line) => progress.printLine(line))
     const isTyped = readsStdin && terminal.isInputTty
     // A second Ctrl-C must not cut off the list of what is left. The close timeout bounds the wait, but nothing ends a read of a named pipe.
+    // `requireGracefulStop` turns off the immediate exit on a second signal. `source.progress` is null for a file of unknown size, such as
+    // a named pipe.
     if (readsStdin ? !isTyped : source.progress !== null)
       terminal.requireGracefulStop(() => {
         if (interrupted.aborted)
@@ -191,6 +196,7 @@ export class ProduceRun {
         const taken = lines.take(read)
         if (taken === null) continue
         const sent = { line, element, bytes, taken }
+        // `isStored` is true for a line whose outcome the earlier run did not learn, and whose record this run has found in the topic.
         if (record === null) this.#recordFailure(sent, { message: problem ?? '', definite: true })
         else if (unknownRecords?.isStored(taken.line, record, partition) === true) this.#foundCount++
         else {

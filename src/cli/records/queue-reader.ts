@@ -1,5 +1,7 @@
 // Implements `vltava consume --queue`. A record is accepted only after it was written to stdout. Any other record that the command has
 // acquired goes back to the queue without losing an attempt. A queue is a Kafka share group, and a worker is the client's member of one.
+//
+// A *dead letter* is a record that has failed for good. When it is replayed, it goes to a *retry topic* of its original topic (`retryOf`).
 import { setImmediate as afterIo, setTimeout as delay } from 'node:timers/promises'
 import { deferred } from '../../base/async/promises.ts'
 import { plural } from '../../base/display.ts'
@@ -90,6 +92,7 @@ export class QueueReader {
     const worker = this.#client
       .topic(topic, { key: bytes(), value: bytes(), tombstones: true })
       .work(this.#queue, ({ raw }) => this.#print(raw), {
+        // Such a worker creates no topics, reads only this one, and leaves the choice of a dead-letter topic to the queue's other workers.
         ...{ [WITHOUT_POLICY]: true },
         from,
         concurrency: CONCURRENCY,
@@ -121,6 +124,7 @@ export class QueueReader {
     const { records, written } = this.#batch
     this.#batch = { records: [], written: deferred() }
     if (this.#stop.signal.aborted) return
+    // The result is false unless the operating system has accepted every byte before an interrupt.
     if (!(await confirmedWrite(this.#terminal, this.#options.render(records)))) return this.#stop.abort()
     this.#writtenCount += records.length
     written.resolve()

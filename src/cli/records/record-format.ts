@@ -61,6 +61,7 @@ const RPK_PLACEHOLDERS: Readonly<Record<string, Placeholder>> = {
   '}': () => textBytes('}'),
 }
 
+/** Splits a format into placeholders and literal text. In `RPK_PIECES`, a placeholder includes its modifier, as in `%v{hex}`. */
 const PIECES = /%.?|[^%]+/gs
 const RPK_PIECES = /%[a-z]\{[^}]*\}?|%.?|[^%]+/gis
 
@@ -101,6 +102,7 @@ export function parseFormat(format: string): RecordFormat {
   const isRpk = isRpkFormat(format)
   const parts = (format.match(isRpk ? RPK_PIECES : PIECES) ?? []).map((piece): FormatPart => {
     if (!piece.startsWith('%')) {
+      // Literal text has the same backslash escapes as a delimiter, such as \n and \xHH.
       const bytes = parseDelimiter(piece, '--format')
       return () => bytes
     }

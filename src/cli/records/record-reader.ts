@@ -13,7 +13,10 @@ import { RecordSplitter, splitKey } from './record-splitter.ts'
 /** Allows for the worst-case JSON encoding of the largest record: six bytes per control character, plus the field names. */
 const JSON_LINE_MAX_BYTES = 6 * BATCH_ABSOLUTE_MAX_BYTES + 1024 * 1024
 
-/** The values of --input. `objects` is any JSON, stored as the value; `json` is a whole record as `consume --json` prints it. */
+/**
+ * The values of --input. `objects` is any JSON, stored as the value; `json` is a whole record as `consume --json` prints it. `whole` makes
+ * one record of all input. `text` and `bytes` are both split at the delimiter, and differ only in how the caller checks and decodes them.
+ */
 export type InputForm = 'text' | 'csv' | 'objects' | 'json' | 'bytes' | 'whole'
 
 export interface ReaderOptions extends FieldOptions {
@@ -23,6 +26,7 @@ export interface ReaderOptions extends FieldOptions {
   readonly keySeparator: Uint8Array | null
   readonly headers: readonly ProducerHeader[]
   readonly skipsEmptyLines?: boolean
+  /** Whether JSON input that begins like `[1,2]` is an array of records too. Otherwise only an array of objects is. */
   readonly splitsAnyArray?: boolean
 }
 
@@ -71,6 +75,7 @@ export async function* readRecords(
       })
       if (records.length > 0) yield records
     }
+    // This is what follows the last delimiter: undefined if nothing does, and null if it is too long.
     const last = splitter.end()
     const read = last === undefined ? null : next(last)
     if (read !== null) yield [read]
@@ -139,6 +144,7 @@ function readRecord(bytes: Uint8Array | null, line: number, options: ReaderOptio
   }
 }
 
+/** Builds the record of a CSV row or JSON object. `read` gives its value, and the key and timestamp if options name fields for them. */
 function withFields(
   line: number,
   read: () => RecordFields & { readonly value: string },

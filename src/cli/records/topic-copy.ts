@@ -3,6 +3,10 @@
 // has a key index:
 // - Records that are being erased in the source must not live on in the copy.
 // - With --keep-ids, the copy must remember the ids with which records were appended, so that it still recognizes a repeated append.
+//
+// A *key index* lets brokers look up a topic's records by key and by id. An *erasure* removes all earlier records of a key. In the log it
+// is a *marker*: a tombstone with a special header. In the input, `record` is null for a line that could not be parsed, and `sourceTopic`
+// is the topic from which `consume --json` has printed the record.
 
 import { isUtf8 } from 'node:buffer'
 import type { Client } from '../../client/client.ts'

@@ -1,5 +1,10 @@
 // The stories of `vltava demo` about leaders and followers that fail. Each plays on `stage`, the demo's in-process cluster, and returns
 // claims, which are checked and printed at the end.
+//
+// The cluster has the brokers 1 to 3 and a separate controller. A new topic has one partition on all three, which broker 1 leads. Each
+// record has a label as its key, so a log can be written as `1-60,X`, and `keyRangesPerBroker` has that text for brokers 1, 2 and 3.
+// `whenInSync` waits until the given brokers, or all, have caught up with a leader among them. `cluster.partition` cuts the network between
+// two groups until `heal`.
 
 import { mayBeUnawaited } from '../../base/async/promises.ts'
 import { formatCount } from '../../base/display.ts'
@@ -102,6 +107,7 @@ async function runLostWrites(stage: DemoScenarioCluster): Promise<readonly DemoA
 
 async function runWithAcksOne(stage: DemoScenarioCluster): Promise<readonly DemoAssertion[]> {
   const { topic, sending } = await writeToLeaderOnly(stage, 1)
+  // A receipt's token names the log position of its record. A read `after` the token must include that record, or it fails.
   const { token } = (await sending.done).at(-1)!
   stage.narrate(
     `Its links to the followers break. A producer writes ten more records, and the leader acknowledges ${formatKeyRanges(sending.acknowledgedKeys)} at once.`,
@@ -249,6 +255,7 @@ export const splitBrainScenario: DemoScenario = {
   settings: {
     // Use the production session timeout, so that the controller fences the isolated leader.
     'broker.session.timeout.ms': 3_000,
+    // A lease is the time for which a broker may serve clients without news from the controller.
     // The leader's lease grows with this timeout. The usual 5 s can be over on a busy machine before Alice writes, and it would refuse her.
     'controller.quorum.election.timeout.ms': 30_000,
   },
