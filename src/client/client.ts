@@ -89,6 +89,8 @@ export class Client {
       read: (options) => this.read(options),
     }
     this.deadLetters = new DeadLetters(deadLetterHost)
+    // This is what the typed topics and their workers share. `jobCalls` limits the calls on single jobs that are in flight, and `jobWaits`
+    // counts the waits for jobs. `lastAttemptGate` runs a job alone if it may have crashed its previous worker and has one attempt left.
     this.#topicClient = {
       context: this.#context,
       admin: this.admin,
@@ -219,6 +221,7 @@ export class Client {
     return session
   }
 
+  /** @param session the log positions of a session's consistency token; null for a consumer outside a session */
   #createConsumer(
     options: ConsumerOptions | GroupConsumerOptions,
     session: TokenPositions | null,
@@ -310,6 +313,7 @@ export class Client {
 
   #checkOpen(): void {
     if (!this.#isOpen) throw closedError('client')
+    // In Cloudflare Workers, this throws if the client belongs to another HTTP request. On other platforms it does nothing.
     requireOwnRequest(this.#context)
   }
 }

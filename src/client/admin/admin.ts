@@ -1,3 +1,8 @@
+// The class behind `client.admin`.
+//
+// `startCall` starts the timeout of a method, and ties its requests to its `signal`. A method that changes something continues with `run`,
+// which makes an error indefinite if the change may have been applied. The second argument of `run` is the error with which the cluster
+// refuses the retry of a change that it has applied already.
 import { readMetadataLog } from '../../formats/protocol/cluster-admin.ts'
 import { changeReplicaRole } from '../../formats/protocol/reassignments.ts'
 import { createPartitions, deleteTopic } from '../../formats/protocol/topics.ts'

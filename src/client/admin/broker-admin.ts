@@ -119,6 +119,8 @@ export class BrokerAdmin {
   /** Lists all registered brokers, sorted by id. The counts exclude topics that ACLs hide from this client. */
   async list(options: TimeoutOptions = {}): Promise<readonly BrokerListing[]> {
     const call = startCall(this.#context, options, 'brokers.list')
+    // null asks for all topics. If the response names no active controller, it may be stale, and the brokers are probed for a better one.
+    // `controllerId` stays null if none has one, and `reachableBrokers` then lists those that responded.
     const { brokers, topics, controllerId, reachableBrokers } = await freshestMetadata(call, null)
     const partitions = topics.flatMap((topic) => topic.partitions)
     return brokers
@@ -181,6 +183,8 @@ export class BrokerAdmin {
       { throttleBytesPerSecond },
       'brokers.drain',
     )
+    // A call has the timeout and the abort signal that its requests share. If a step fails after a change may have been applied, `run`
+    // marks the error as not `definite`.
     return await startCall(this.#context, rest, 'brokers.drain').run(async (call) => {
       if (movesMax > 0)
         await call.send(cordonBroker, { brokerId: drainedBrokerId, cordoned: true }, CONTROLLER)
@@ -206,6 +210,7 @@ export class BrokerAdmin {
         ongoingReassignments,
         allowFewerReplicas,
       })
+      // `underWay` counts the reassignments off the broker that are in progress already.
       const partitions = plan.moves.slice(0, Math.max(0, movesMax - plan.underWay))
       return { ...plan, results: partitions.length === 0 ? [] : await startMoves(call, partitions, throttle) }
     })
@@ -236,6 +241,7 @@ export class BrokerAdmin {
     requireNonNegativeInteger(broker, 'brokers.unregister: the broker')
     await startCall(this.#context, rest, 'brokers.unregister').run(
       (call) => call.send(unregisterBroker, { brokerId: broker }, CONTROLLER),
+      // This is how the cluster refuses a retry if an earlier, unanswered attempt has removed the broker. The error then says so.
       'BROKER_ID_NOT_REGISTERED',
     )
   }
@@ -291,6 +297,7 @@ async function planDrain(
   let plan = drainPlan(input)
   if (plan.moves.length > 0) {
     const surveys = call.within(Math.min(SURVEY_TIMEOUT_MS, call.remainingMs / 2))
+    // `room` is the free disk space that new replicas may take, and `bytesOf` gives the size of a partition.
     const { stats, room, bytesOf } = await readCapacity(surveys, brokers, ongoingReassignments)
     const replicasMax = new Map(
       [...stats].map(([id, one]) => [id, one.replicasMax ?? Number.POSITIVE_INFINITY]),

@@ -117,6 +117,8 @@ export async function createOrCheckTopic(
 ): Promise<CreatedTopic> {
   const { timeoutMs, signal, ...topic } = resolveCreateTopic(options)
   const call = startCall(context, { timeoutMs, signal }, 'createTopic')
+  // If a response was lost, the retry of a creation that was applied gets TOPIC_ALREADY_EXISTS. The last argument of `run` names that code,
+  // so that the error then says that this call may have created the topic.
   return await call.run(
     () => requestTopicCreation(call, topic, (existing) => checkExistingTopic(call, options, existing)),
     'TOPIC_ALREADY_EXISTS',
@@ -180,10 +182,13 @@ type Configs = Readonly<Record<string, string | undefined>>
 async function checkExistingTopic(call: Call, wanted: CreateTopicOptions, topic: TopicView): Promise<void> {
   const { name, signal } = wanted
   const configs = withPlainNumbers(wanted.configs ?? {})
+  // `topic.configs` has only the topic's overrides, and `allConfigs` adds the cluster's default policy. `expiresRecords` says whether
+  // retention deletes records by age or size, and is undefined if the broker did not report it.
   const policy = topic.allConfigs.get('cleanup.policy') ?? 'delete'
   const mayLoseRecords =
     asksToKeep(configs) && (topic.expiresRecords !== false || hasPolicy(policy, 'compact'))
   const onFailure = (thrown: unknown): null => {
+    // This rethrows if the call was aborted or the client was closed.
     const error = unlessCallEnded(thrown)
     // The usual ACLs of a producer do not allow describing configs.
     if (mayLoseRecords && error.code !== 'TOPIC_AUTHORIZATION_FAILED') throw error

@@ -1,6 +1,10 @@
 // Plans a drain: the reassignments that move all replicas off one broker, so that it can be decommissioned. No I/O.
 // *Room* is the free disk space that new replicas may take. An *observer* is a replica that never joins the ISR; the others are
 // synchronous.
+//
+// A `Tally` counts the replicas or the preferred leaders of each broker, by topic and in total. `choose` picks the candidate that has the
+// fewest, and counts it there. `evenOut` then changes the `chosen` broker of such choices in place, until the counts are as even as their
+// candidates allow.
 
 import { DiskRoom } from '../../model/disk-space.ts'
 import { type Choice, choose, evenOut, type Shares, Tally } from '../../model/even-shares.ts'
@@ -198,6 +202,7 @@ function replacements(
     }
     // The replacement is a synchronous replica, and only those keep a partition writable, so the observers do not count for the spread.
     const others = replicas.filter((id) => id !== drainedBrokerId && !observers.includes(id))
+    // `crowding` is lower the fewer racks and hosts a broker shares with the other replicas.
     const spreading = lowest(fitting, (id) => crowding(topology, id, others))
     const choice = {
       ...choose(

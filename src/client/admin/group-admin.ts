@@ -1,3 +1,5 @@
+// Implements `client.admin.groups`. Each method starts a `Call`, which sends the method's requests within one timeout. A *position* is a
+// committed offset of a group. `staleness` is a flag in a result that says that it may rest on outdated metadata.
 import { fromWireError } from '../../formats/protocol/api.ts'
 import { deleteGroup, describeGroup, listGroups, measureLag } from '../../formats/protocol/group-admin.ts'
 import { commitPositions } from '../../formats/protocol/groups.ts'
@@ -84,6 +86,7 @@ export class GroupAdmin {
     const lags: PartitionLags[] = []
     for (let start = 0; start < groupOffsets.length; start += PARTITIONS_PER_REQUEST_MAX) {
       const positions = groupOffsets.slice(start, start + PARTITIONS_PER_REQUEST_MAX)
+      // With `relay`, the coordinator asks the leaders of the partitions that it does not lead. The ages are the lag in time.
       const request = { relay: true, positions, skipsAges: false }
       lags.push((await call.send(measureLag, request, coordinator)).lags)
     }
@@ -119,6 +122,8 @@ export class GroupAdmin {
         const detail = `Group "${group}" has active members (${members.length}), which would overwrite the new positions. Stop them first.`
         throw new VltavaError('NON_EMPTY_GROUP', detail)
       }
+      // Without named topics, all topics with positions are reset, except the retry topics, which bring replayed dead letters back to the
+      // group. Rewinding those would deliver the letters again, and skipping them would lose the letters.
       const selectors =
         topics ??
         withoutRetryTopics(
@@ -131,6 +136,8 @@ export class GroupAdmin {
           'INVALID_ARGUMENT',
           `Group "${group}" has no positions. Name the topics to reset.`,
         )
+      // A shift is the number of records that the group skips or reads again. `planReset` only subtracts offsets, and `withCountedShifts`
+      // has the leaders count the records.
       const plan = await withCountedShifts(call, await planReset(call, { to, selectors, committedOffsets }))
       if (!dryRun) await commitOffsets(call, group, plan)
       return plan.map(({ topicId: _topicId, ...reset }) => reset)
@@ -220,6 +227,7 @@ async function commitOffsets(
   groupId: string,
   plan: readonly PlannedOffsetReset[],
 ): Promise<void> {
+  // `rewind` lets an offset decrease. Without it, the coordinator would ignore a lower offset as a stale commit.
   const positions = plan.map(({ topicId, partition, position }) => ({
     topicId,
     partition,
@@ -227,6 +235,7 @@ async function commitOffsets(
     leaderEpoch: -1,
     rewind: true,
   }))
+  // A commit without a member creates the group if needed, and fails with NON_EMPTY_GROUP while the group has members.
   const request = { groupId, member: null, initial: false, positions, transaction: null }
   await call.exchange(new Coordinator(call.context, groupId, { create: true }), async ({ send }) => {
     const response = await send(commitPositions, request)

@@ -144,6 +144,7 @@ export async function withCountedShifts(
   call: Call,
   plan: readonly PlannedOffsetReset[],
 ): Promise<readonly PlannedOffsetReset[]> {
+  // The count gets a quarter of the remaining time. `attemptWithin` returns a failure or a timeout instead of throwing it.
   const counted = await attemptWithin(call, call.remainingMs / 4, (part) =>
     Promise.all(
       [...groupBy(plan, ({ topic }) => topic)].map(([topic, resets]) => countShifts(part, topic, resets)),
@@ -157,6 +158,8 @@ async function countShifts(
   topic: string,
   resets: readonly PlannedOffsetReset[],
 ): Promise<readonly PlannedOffsetReset[]> {
+  // Ask each leader for the records between the old and the new offset. A `shift` query walks from `fromOffset` until it has passed `count`
+  // records or reached `untilOffset`. There are no more records than offsets, so `count` does not end the walk early.
   const ranges = new Map(
     resets.map(({ partition, position, shift }) => {
       const [fromOffset, untilOffset] =

@@ -67,6 +67,7 @@ async function probeBrokers(call: Call): Promise<MetadataFreshness> {
     const body = await call.send(clusterMetadata, { topics: [] }, toBroker(broker, timeoutMs))
     reachable.push(broker.brokerId)
     if (body.controllerId === null) throw new Error('The metadata of this broker is stale too.')
+    // From now on the client rejects metadata below this offset, so the second read passes over the brokers that are behind it.
     call.view.observeMetadataOffset(body.metadataOffset)
     controllerId = body.controllerId
   }

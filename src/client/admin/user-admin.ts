@@ -120,6 +120,8 @@ export class UserAdmin {
     )
     // Replacing a user's credentials by none deletes the user.
     const request = { name, mode: 'replace', credentials: [], removed: [] } as const
+    // If a response was lost, the retry of a deletion that was applied gets RESOURCE_NOT_FOUND. The last argument of `run` names that code,
+    // so that the error then says that this call may have deleted the user.
     return await startCall(this.#context, options, method).run(async (call) => {
       // The search comes first: the schedules are gone afterwards, and the caller may be deleting its own user.
       const deleted = await findUserSchedules(call, name)
@@ -184,6 +186,7 @@ async function findUserSchedules(call: Call, name: string): Promise<DeletedUser>
       page = await askLeader(part, listTimers, { ...query, after: page.next })
     }
   }
+  // If the search fails or runs out of time, `outcome` is the error, and the lists keep what was found until then.
   const outcome = await attemptWithin(call, Math.min(SEARCH_MAX_MS, call.remainingMs / 2), async (part) => {
     const partitions = await timerPartitions(part, null)
     const results = await Promise.allSettled(partitions.map((partition) => search(part, partition)))

@@ -62,6 +62,10 @@ export class Coordinator implements Route {
     return this.#currentCoordinator?.leaders ?? []
   }
 
+  /**
+   * One attempt of a `Call`. It resolves to the error if the attempt fails, so that the call can decide about a retry. Other routes pass
+   * `use` a `target`, and this one has none.
+   */
   async attempt<T>(
     call: Call,
     use: (connection: Connection, timeoutMs: number, target: null) => Promise<T>,
@@ -83,6 +87,7 @@ export class Coordinator implements Route {
     timeoutMs: number = COORDINATOR_TIMEOUT_MS,
     call: Call = new Call(this.#context),
   ): Promise<T> {
+    // `renewed` makes a part of the call whose timeout starts now, so the lookup and the dial each get the whole of `timeoutMs`.
     const found =
       this.#currentCoordinator === null || this.#needsLookup
         ? await this.#findCoordinator(call.renewed(timeoutMs))
@@ -100,6 +105,7 @@ export class Coordinator implements Route {
     } catch (thrown) {
       const error = toVltavaError(thrown)
       // After a lost connection, reconnect to the same broker first; that fails quickly if it is dead.
+      // A slow-network timeout is one during which data was still flowing, so it is not the broker's fault.
       const staysCoordinator =
         error.code === 'CONNECTION_LOST' ||
         error.code === 'COORDINATOR_LOAD_IN_PROGRESS' ||

@@ -25,7 +25,9 @@ interface HeartbeatSender<Response> {
   readonly onResponse: (response: Response) => void
   /** Returns the number of consecutive failures. Throws if retrying cannot help, which ends the loop. */
   readonly onFailure: (error: VltavaError) => number
+  /** Gets the offsets whose commit other clients are waiting for. */
   readonly onOffsetsAwaited?: (offsets: AwaitedOffsets) => void
+  /** Gets the jobs (records of a share group) that were cancelled while this member holds them. */
   readonly onJobsCancelled?: (jobs: CancelledJobs) => void
 }
 
@@ -46,6 +48,7 @@ export class HeartbeatLoop<Response extends { readonly heartbeatIntervalMs: numb
   constructor(client: ClientContext, groupId: string, sender: HeartbeatSender<Response>) {
     const { clock, random } = client.environment
     this.memberId = randomId(random)
+    // With `create`, the lookup of the coordinator creates its internal topic if that is missing.
     this.coordinator = new Coordinator(client, groupId, { create: true })
     this.#client = client
     this.#sender = sender
@@ -53,6 +56,7 @@ export class HeartbeatLoop<Response extends { readonly heartbeatIntervalMs: numb
   }
 
   start(onFatalError: (error: unknown) => void): void {
+    // The client passes what brokers push for this member to the methods of `MemberListener`, which are the next four.
     this.#client.groupMemberListeners.set(this.memberId, this)
     this.#running = this.#run().catch(onFatalError)
   }
@@ -70,6 +74,7 @@ export class HeartbeatLoop<Response extends { readonly heartbeatIntervalMs: numb
     this.#sender.onJobsCancelled?.(jobs)
   }
 
+  /** Sends a heartbeat at once if the change announces a new coordinator. */
   applyMetadataChange(change: MetadataChange): void {
     if (this.coordinator.applyMetadataChange(change)) this.heartbeatNow()
   }

@@ -23,6 +23,10 @@ const ATTEMPT_TIMEOUT_MS = 5_000
 const MISSING_TOPIC_BACKOFF_STEPS_MAX = 3
 
 export class MetadataCache {
+  /**
+   * The cached brokers and topics. Its `clusterId` is null until the first response, which ends the *bootstrap*. Its `invalidate` forgets a
+   * topic, or the error that a broker gave for it.
+   */
   readonly view: ClusterView
   readonly #environment: ClientEnvironment
   readonly #settings: ResolvedClientSettings
@@ -250,6 +254,8 @@ export class MetadataCache {
     const tryLast = new Set(this.#brokersToTryLast)
     this.#brokersToTryLast.clear()
     const response = await this.#anyBroker.send({
+      // null asks for all topics of the cluster. A response that is older than what the client has seen fails, and the next broker is
+      // tried.
       request: metadataRequest(this.view, topics.length > TOPICS_PER_REQUEST_MAX ? null : topics),
       attemptTimeoutMs: Math.min(ATTEMPT_TIMEOUT_MS, this.#settings.requestTimeoutMs),
       deadlineMs: this.#requestDeadlineMs(startedMs),

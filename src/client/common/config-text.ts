@@ -36,6 +36,7 @@ export function withPlainNumbers(configs: Readonly<Record<string, string>>): Rec
 }
 
 function plainValue(name: string, given: string): string {
+  // If the config is a rate, a text such as `1.2 MiB/s` becomes a plain number per second. Any other text stays as it is.
   const text = plainConfigRate(name, given)
   const unit = configUnit(name)
   if (unit === null || /^-?\d+$/.test(text.trim())) return text
@@ -49,6 +50,7 @@ export const NO_LIMIT = 'no limit'
 const LARGEST = String(Number.MAX_SAFE_INTEGER)
 const LARGEST_INT32 = String(2 ** 31 - 1)
 const TYPED_NO_LIMIT = /^\s*(no\s+limit|unlimited)\s*$/i
+/** Matches how a broker describes the allowed values of an integer config, and captures the minimum and the maximum. */
 const RANGE = /a whole number (?:of \w+ )?from (-?\d+) to (\d+)/
 
 type Unit = readonly [typed: string, shown: string, size: number]

@@ -96,7 +96,7 @@ export class CausalOrder {
     return { slice: { ...slice, firstOffset, nextOffset }, records }
   }
 
-  /** Call before reading a batch. Returns whether a partition was unblocked because its dependency is met or timed out. */
+  /** Call before reading a batch. Returns whether any partition was unblocked. */
   recheckBlockedPartitions(): boolean {
     const { size } = this.#blockedPartitions
     if (size === 0) return false
@@ -253,6 +253,9 @@ export class CausalOrder {
     // An earlier record of the same partition is always delivered first.
     if (target === null || (target === state && awaited.offset <= dependent.offset)) return 'met'
     if (target === 'expected') return 'open'
+    // `offset` is the next offset to deliver, and all records delivered from `epochStartOffset` on have `leaderEpoch`. An awaited record
+    // that is still ahead is lost if the consumer has reached a later epoch. One that is behind can be checked only from `epochStartOffset`
+    // on.
     const { offset, leaderEpoch, epochStartOffset } = target.position
     const knowsEpochs = leaderEpoch >= 0 && awaited.leaderEpoch >= 0
     if (offset < awaited.offset) return knowsEpochs && leaderEpoch > awaited.leaderEpoch ? 'lost' : 'open'
@@ -356,6 +359,8 @@ function isMakingProgress(
 ): boolean {
   if (target.isThrottled) return true
   if (target.isPaused) return false
+  // With read_committed, `highWatermark` is the last stable offset. `unstableEndOffset` is the real high watermark while a transaction
+  // holds records back, and otherwise 0.
   if (dependency.offset > (target.fetch.highWatermark ?? 0))
     return dependency.offset <= target.fetch.unstableEndOffset && target.lastError === null
   return (

@@ -87,6 +87,7 @@ export function partitionHealth(state: PartitionState, nowMs: number): Partition
     replicaLagMs: replicaSelector.lag.lagMs,
     waitsFor: blockedOn && {
       partition: blockedOn.dependency.partition,
+      // A dependency is the position after the awaited record.
       offset: blockedOn.dependency.offset - 1,
     },
     blockedBy: blockingTransaction(state, nowMs),
@@ -134,6 +135,7 @@ export class OpenTransactionTracker {
     this.#timer = new WakeTimer(context.environment.clock, () => this.#lookUpDueIds())
   }
 
+  /** Notes the open transaction that a fetch response reports. topic-fetch.ts clears `fetch.openTransaction` when a response has none. */
   track({ fetch }: PartitionState, { producerId, firstOffset, ageMs }: OpenTransactionReport): void {
     const known = fetch.openTransaction
     if (known !== null && known.producerId === producerId && known.firstOffset === firstOffset) return

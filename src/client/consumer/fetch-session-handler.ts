@@ -1,6 +1,8 @@
 // A consumer's fetch session (KIP-227) with one broker. The broker remembers a partition's fetch offset until it returns records or an
 // error for it, so an idle partition is listed only once. A partition's request therefore stays *pending* across several fetches. This file
 // tracks the pending requests, and works out which partitions the next fetch must add, update or remove.
+//
+// This class sends no fetches. fetcher.ts does, and it also updates `pollBackoff`, `nextFetchNotBeforeMs` and `isIdle`.
 import { setTimerAfterIo } from '../../base/async/deadlines.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
@@ -43,6 +45,7 @@ export function isRequestStillValid({ state, request }: PendingPartitionRequest)
 export class FetchSessionHandler {
   readonly brokerId: NodeId
   readonly connection: Connection
+  /** Paces the fetches without a session, if the broker responds to them early and without records. */
   readonly pollBackoff = new PollBackoff()
   /** Runs the session's protocol: it knows what the broker has been told, and builds the incremental requests. */
   readonly #sessionReader: FetchSessionReader<PendingFetch>
@@ -117,6 +120,7 @@ export class FetchSessionHandler {
    */
   limitToBandwidth(limits: FetchLimits, minBytes: number): FetchLimits {
     const { transferMonitor } = this.connection
+    // A connection to a broker in the same process has no monitor.
     if (transferMonitor === null) return limits
     const { maxBytes, maxPartitionBytes } = limits
     // Keep the limits above `minBytes`, or every fetch would wait for `maxWaitMs`.
@@ -190,7 +194,10 @@ export class FetchSessionHandler {
     return this.#sessionReader.nextRequest((key) => this.#pendingFetches.get(key) ?? null)
   }
 
-  /** Returns the matching request for each partition of the response; null if the response does not fit the session. */
+  /**
+   * Returns the matching request for each partition of the response; null if the response does not fit the session. An element is null if
+   * the fetch offset or the limits of its partition have changed since, so that its result must be ignored.
+   */
   handleResponse(
     request: SessionRequest<PendingFetch>,
     response: SessionResponse,

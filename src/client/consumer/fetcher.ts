@@ -6,6 +6,10 @@
 // The buffer's limit is `maxBufferedBytes`. A fetch in flight *reserves* its byte limit there. Its response can still be larger, because a
 // broker returns the first batch whatever its size. A fetch can also grant the broker a *window*: bytes that the broker may *push* as
 // further responses before the next fetch arrives. That brings a distant consumer new records without a round trip.
+//
+// A plan lists the partitions that need a *request*. A partition has one request at a time (`PendingFetch`), which in a session can outlast
+// many fetches. `endRequest` frees the partition for the next plan. A request that has ended, as after a seek or a leader change, fails
+// `isRequestStillValid`, and its result is ignored. `hasDynamicAssignment` means that the consumer is a group consumer.
 import type { Timer } from '../../base/clock.ts'
 import type { ResponseOf } from '../../formats/protocol/api.ts'
 import { fetch } from '../../formats/protocol/fetch.ts'
@@ -179,6 +183,7 @@ export class Fetcher {
     }
     const additions = new Map<TopicFetch, readonly PartitionState[]>()
     for (const [topic, plan] of plans) {
+      // This sends the plan's offset lookups and checks of consistency tokens, and returns the partitions that are ready for a fetch.
       const states = topic.sendPreFetchRequests(plan)
       if (states.length > 0) additions.set(topic, states)
     }

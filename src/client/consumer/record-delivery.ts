@@ -2,6 +2,10 @@
 // them round-robin over the topics: record by record (`pollRecord`), whole (`pollBatch`), or several as one list (`pollRecords`). Each of
 // these advances each partition's position. With the consumer option `causal`, the CausalOrder decides how much of a batch may be
 // delivered.
+//
+// With `causal`, a record can name records of other partitions on which it depends. Its batch is split before it, and its partition is
+// *blocked* until those are delivered. A topic's `subscription` has the buffered batches and the positions of its partitions. Its
+// `endBatch` puts the undelivered rest of a batch back at the front, and returns whether memory was freed.
 import { decompressRecords } from '../../formats/record/batch-compression.ts'
 import { isEmptyBatch, recordsCountOf } from '../../formats/record/batch-format.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -210,6 +214,7 @@ export class RecordDelivery {
           this.#fetcher.moveTopicToBackOfQueue(topic)
           return this.#beginBatch(topic, dequeued)
         }
+        // A partition's failure is thrown once, after its buffered records. It is thrown again only if no other partition can be read.
         const failure = topic.subscription.takeFailure(() =>
           [...topics].some((one) => one.subscription.hasReadablePartition),
         )
@@ -269,6 +274,7 @@ export class RecordDelivery {
   #advancePosition({ topic, dequeued }: CurrentBatch, offset: Offset): void {
     topic.subscription.advance(dequeued, offset)
     const { partition, position } = dequeued.state
+    // If a read-your-writes session has created the consumer, each delivery advances the session's positions too.
     this.#context.sessionPositions?.add({
       topic: topic.identity!,
       partition,
@@ -283,6 +289,7 @@ export class RecordDelivery {
     const { state } = dequeued
     this.#currentBatch = null
     subscription.endBatch(dequeued)
+    // A seek to the same position discards the partition's buffered batches and its fetch in flight.
     subscription.seek(state, state.position)
     subscription.fail(state, withPartitionContext(name, state, thrown))
     this.#fetcher.wake()

@@ -109,6 +109,8 @@ export class SubscriptionState {
     assert(batches[0]!.firstOffset === position.fetchOffset, 'fetched batches continue the position')
     if (state.batches.length === 0) this.#partitionsWithBatches.push(state)
     for (const batch of batches) {
+      // The batches of one fetch response share its buffer, which counts once. `retain` returns true for the first reference, and `release`
+      // for the last.
       if (batch.responseBuffer.retain()) this.#bufferedBytes += batch.responseBuffer.sizeBytes
       state.batches.push(batch)
     }
@@ -371,6 +373,7 @@ interface TrackedTransaction {
 class PartitionFetchStatus {
   /** Only the response to this request is accepted; null if none is in flight. */
   inFlightRequest: PartitionRequest | null = null
+  /** The backoff between failed requests for this partition. */
   readonly retry = new LeaderRetryState()
   errorStreak: ConsecutiveFetchErrors | null = null
   /** When the leader first returned OFFSET_OUT_OF_RANGE; null after a success or a seek. */
@@ -442,6 +445,7 @@ class FetchReplicaSelector {
   #reviewAtMs = 0
   /** The broker that the partition is or was last fetched from. */
   brokerId: NodeId | null = null
+  /** How far that broker's replica is behind the leader. */
   lag = UNKNOWN_LAG
 
   constructor(partition: PartitionIndex) {

@@ -1,6 +1,10 @@
 // The per-topic part of the Fetcher. It plans which partitions need a request, and at which broker. Before a partition's first fetch, it
 // looks up the start offset, and waits until the replica has the records of the consistency token (`after`). It then buffers the fetched
 // batches, or handles the partition's error: it retries with backoff, fails the partition, or resets its position (REP-13, REP-33).
+//
+// A consistency token lists log positions that a user has written or read. Each partition has a `PartitionState`. Its `position` has the
+// next offset to deliver (`offset`), and the one after the buffered batches (`fetchOffset`). Its `fetch` has the request in flight and the
+// backoff, and its `replicaSelector` chooses the broker to read from.
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { messageWithCauses } from '../../base/errors.ts'
 import { fromWireError, type ResponseOf } from '../../formats/protocol/api.ts'
@@ -115,6 +119,7 @@ export class TopicFetch {
     const { planQueue } = this.subscription
     // New metadata can make any request in flight obsolete.
     const plansAll = metadataUpdated || topic !== previousView
+    // `due` returns only the partitions that need a request and have none in flight.
     const partitions = plansAll ? this.subscription.partitions() : planQueue.due()
     const plan = planFetches(
       partitions,

@@ -34,7 +34,10 @@ export class LetterCopier {
   /** The letters to replay. Its `topic` and `group` are the source as far as the caller has named it, and otherwise null. */
   readonly #selection: Selection
   readonly #toSource: boolean
-  /** The sources that have passed the check. It has at most two entries for each source that the scan has accepted. */
+  /**
+   * The sources that have passed `#requireTrusted`, each at most twice. The scan of the dead-letter topic (letter-scan.ts) limits the
+   * number of sources.
+   */
   readonly #trusted = new Set<string>()
   /** At most one for each source that the scan has accepted. */
   readonly #destinations = new Map<string, TopicView>()
@@ -61,6 +64,7 @@ export class LetterCopier {
     // Without a key, the partition is all that relates a record to others.
     const hasPartition = source.partition >= 0 && source.partition < partitions.length
     const partition = key === null && hasPartition ? source.partition : undefined
+    // The dead-letter headers are dropped here. A letter of a letter keeps only the one that names the first record of the chain.
     return { topic, partition, key, value, headers: headersForSource(headers) }
   }
 
@@ -80,6 +84,7 @@ export class LetterCopier {
       .then(
         ({ records }) => records,
         (thrown: unknown) => {
+          // This rethrows if the replay was aborted or the client was closed.
           const cause = unlessCallEnded(thrown)
           if (cause.code === 'OFFSET_OUT_OF_RANGE') return []
           throw new VltavaError(cause.code, `${missing}, and "${topic}" cannot be read. ${cause.message}`, {

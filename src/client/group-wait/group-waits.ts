@@ -1,6 +1,10 @@
 // All of a client's calls of `topic.waitForGroup()`, which waits until a consumer group has committed past given records (ADR 76). The
 // calls for the same group and topic share one `OffsetWatch` and its requests, so any number of them leaves the connections free for other
 // calls.
+//
+// The caller names the records by *receipts*, such as the results of their sends. From them come `args.topicIds` and the *targets*, which
+// are the offsets that the group must commit. A watch polls the group's coordinator, removes the reached offsets from the `targets` of its
+// waits, and settles a wait once none is left.
 
 import { type Deferred, deferred } from '../../base/async/promises.ts'
 import type { Timer } from '../../base/clock.ts'
@@ -81,6 +85,7 @@ export class GroupWaits {
     const abort = new CallAbort(abortListeners, args.signal, 'waitForGroup')
     abort.throwIfAborted()
     if (this.#isClosed) throw closedError('client')
+    // In Cloudflare Workers, this throws if the client belongs to another HTTP request. Elsewhere it does nothing.
     requireOwnRequest(this.#context)
     if (this.#waits.size >= WAITS_MAX) throw overLimitError(`has ${WAITS_MAX} waits in progress`)
     const wait: Wait = {
@@ -99,6 +104,7 @@ export class GroupWaits {
     }
     this.#waits.add(wait)
     this.#start(wait).catch((thrown: unknown) => wait.settle(toVltavaError(thrown)))
+    // This awaits the outcome. If the caller's signal aborts first, it calls the second function and rejects.
     await abort.step(
       () => wait.outcome.promise,
       () => this.#forget(wait),

@@ -106,6 +106,10 @@ function receiptPosition(expectedTopic: string, receipt: unknown): RecordPositio
   }
 }
 
+/**
+ * A token is the text form of a receipt: a list of log positions, which may be in several topics. It has a hash in place of each topic's
+ * name. Its offsets are those after the records, so they need no increment.
+ */
 function tokenPositions(topic: string, token: string): readonly RecordPosition[] {
   if (!/^\s*"?v\d+\./.test(token))
     throw invalidArgument(

@@ -6,6 +6,10 @@
 // - A committer stores the offsets. `EarlyCommits` makes it commit at once when another client waits for an offset.
 //
 // Without a group, the consumer gets all partitions of its topics. A worker is a consumer that runs a handler for each record.
+//
+// An owned partition has four phases: `assigning` while `onAssigned` runs, `reading` while it delivers records, `revoking` until its last
+// commit is over, and `released`. A lost partition is released from any phase. `changeNotifier` is a condition variable: `notify` makes all
+// waiters check their conditions again, and `until` resolves to false on a timeout.
 
 import { assert } from '../../base/assert.ts'
 import { settledWithin } from '../../base/async/waiting.ts'
@@ -205,6 +209,9 @@ export class ConsumerCoordinator {
     }
   }
 
+  /**
+   * Whether a heartbeat that was sent at `sinceMs` or later has succeeded. If not, it sends one, so that the caller can ask again later.
+   */
   confirmMembership(sinceMs: number): boolean {
     return this.#member?.membership.confirm(sinceMs) ?? true
   }
@@ -299,6 +306,8 @@ export class ConsumerCoordinator {
       ownedPartitions: () => this.#rebalancer.ownedOrTargetPartitions(),
       onAssignment: (partitions, missingTopics) => {
         this.#hasJoined = true
+        // `memory` keeps the offsets at which the group started, because a forced recovery of the cluster can undo their commit. It needs
+        // the number of such recoveries to tell that from offsets that have expired or were deleted.
         startOffsets.memory.onHeartbeat(knownRecoveryCount(context.client))
         this.topicWatcher.onTopicsReportedMissing(missingTopics)
         this.#rebalancer.assign(partitions)

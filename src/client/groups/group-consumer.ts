@@ -91,6 +91,8 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
       log,
       changeNotifier: new ChangeNotifier(clock),
       fail: (error) => this.#coordinator.fail(error),
+      // A session gives read-your-writes: it holds the log positions that its user has written or read. A replica must have reached those,
+      // and the ones in the consistency token `after`, before the consumer reads from it.
       sessionPositions: session,
       tokenPositions: (session ?? new TokenPositions()).addToken(options.after),
       hasDynamicAssignment: true,
@@ -490,6 +492,7 @@ class PollLoop<T> implements IteratorSource<T> {
     const nowMs = this.#context.clock.monotonicMs()
     const current = this.current
     try {
+      // Deliveries pause after a time slice, so that the event loop can run. `changeNotifier` then wakes `next`.
       const mayDeliver =
         this.#failure === null &&
         !this.#coordinator.hasConsumptionEnded() &&

@@ -139,6 +139,7 @@ function findApplicationStall(
   if (oldest !== undefined && forMs >= options.problemAfterMs) {
     const record = { ...oldest.owned.topicPartition, offset: oldest.pending.offset }
     const detail = `The record at offset ${record.offset} of ${describePartition(record)} is not finished after ${forMs} ms.`
+    // `codecOutage` also covers the check whether a replayed or retried record has been erased, which fails with LEADER_NOT_AVAILABLE.
     const error = oldest.codecOutage?.error
     const waitedFor = error?.code === 'CODEC_UNAVAILABLE' ? 'a codec' : 'its source'
     const cause = error === undefined ? '' : ` It waited for ${waitedFor}: ${error.message}`
@@ -162,12 +163,14 @@ function findClusterStall(
   const { retryState, topicError, partitions } = status
   const { problemAfterMs } = options
   if (topicError !== null) return { reason: 'topic', detail: topicError.message, record: null }
+  // A partition is stuck if it is not paused, and has had a non-retriable error or only errors for `problemAfterMs`.
   const stuck = partitions.find((one) => isStuck(one, problemAfterMs))
   if (stuck !== undefined) {
     const detail = `The consumer cannot read ${describePartition(stuck)}: ${stuck.lastError?.message}`
     return { reason: 'partition', detail, record: null }
   }
   const isLasting = retryState !== null && clock.monotonicMs() - retryState.firstFailureAtMs >= problemAfterMs
+  // `commitError` is set from the coordinator's refusal of a partition's commit until a commit succeeds. It counts without a delay.
   const error = isLasting
     ? retryState.error
     : (assignment.partitions().find(({ commitError }) => commitError !== null)?.commitError ?? null)

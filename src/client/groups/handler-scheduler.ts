@@ -5,6 +5,8 @@
 // Each handler works on a *task*: a record or a batch, through all of its attempts. The HandlerTaskQueue decides which task may start next.
 // With `exactlyOnce`, the records that the handler sends are its *output*, which the worker collects and later writes in one transaction
 // with the offsets.
+//
+// A partition is in the phase `released` once the consumer has given it up or lost it. Its unfinished records are then forgotten.
 import { isError } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, TopicId } from '../../model/ids.ts'
@@ -157,6 +159,7 @@ export class HandlerScheduler {
       // that has ended has notified `changeNotifier`, which resumes this loop.
       if (this.#runningHandlerCount > 0 && startedCount >= concurrency) return
       const nowMs = clock.monotonicMs()
+      // After a time slice of deliveries, no task starts until the event loop has had a turn. `changeNotifier` then resumes this loop.
       const task = this.#assignment.mayDeliverBeforeYield(nowMs) ? this.#queue.next() : null
       if (task === null) return
       if (this.#failure === null || precedesFailedRecord(task, this.#failure)) {
@@ -174,6 +177,7 @@ export class HandlerScheduler {
 
   /** Handles the task's record, and the following ones of the same fetched batch for as long as the handler is synchronous. */
   #callHandler(task: HandlerTask): void {
+    // `advance` ends the record as processed and reuses the task for the next one. If it cannot, it returns false and changes nothing.
     do if (!this.#invoke(task)) return
     while (this.#queue.advance(task))
     this.#handleOutcome(task, 'processed')

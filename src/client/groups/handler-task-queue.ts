@@ -4,7 +4,8 @@
 // tasks.
 //
 // In a task, `owned` is its partition, and `pending` is its entry among that partition's unfinished offsets, which keeps commits from
-// passing it.
+// passing it. `pending.status` is `open` until the record is finished or dropped, as by a seek, and `pending.startedAtMs` is null until the
+// handler gets the record. `owned.phase` is `reading` from the end of `onAssigned` until the partition is revoked or lost.
 import { type Timer, timeSkipsOf } from '../../base/clock.ts'
 import { murmur2 } from '../../formats/record/key-partition.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -63,6 +64,7 @@ export class HandlerTaskQueue {
     OwnedPartition,
     { readonly offset: Offset; readonly attempt: number }
   >()
+  /** The assignment's `revision` at the last `removeObsoleteTasks`. It rises whenever a seek or a rebalance discards pending records. */
   #seenAssignmentRevision: number
   #isDraining = false
 
@@ -164,6 +166,7 @@ export class HandlerTaskQueue {
    */
   end(task: HandlerTask, isProcessed: boolean): void {
     const { batch, owned, pending } = task
+    // `finishCall` moves `batch.first` past the records of this call, and returns whether any are left.
     const hasRest = isProcessed && batch !== null && pending.status === 'open' && batch.finishCall()
     // The call may have covered only a part of the batch. The rest must be pending before the task ends, or a commit could skip it.
     const rest = hasRest ? owned.beginDelivery(batch.first, batch.first, pending.readOrder) : null
@@ -537,6 +540,7 @@ class ReadAheadLimiter {
 }
 
 function hasFullBatchBuffered({ state }: OwnedPartition, { maxRecords, maxBytes }: BatchLimits): boolean {
+  // `position.offset` is the next offset to read, and `fetchOffset` the next to fetch, so the offsets between them are buffered.
   const { position, batches } = state
   if (position.fetchOffset - position.offset >= maxRecords) return true
   return batches.reduce((sum, { bytes }) => sum + bytes.length, 0) >= maxBytes

@@ -41,6 +41,9 @@ export class Membership {
   readonly #heartbeats: HeartbeatLoop<ResponseOf<typeof groupHeartbeat>>
   /** 0 while the consumer is not a member, so that its next heartbeat is a join. */
   memberEpoch = 0
+  /**
+   * The current series of failed heartbeats; null after a success. The consumer reads it to report lasting errors before its first join.
+   */
   retryState: RetryState | null = null
   /** When the last heartbeat that succeeded was sent. */
   #confirmedAtMs = Number.NEGATIVE_INFINITY
@@ -49,6 +52,7 @@ export class Membership {
   #heartbeatTimeoutCapMs = Number.POSITIVE_INFINITY
 
   constructor(context: GroupContext, groupId: string, listener: MembershipListener) {
+    // When a static member leaves, the group keeps its partitions for one session timeout, for a member with the same instance id.
     const willReturn = context.options.instanceId !== null
     this.#heartbeats = new HeartbeatLoop(context.client, groupId, {
       timeoutMs: () => this.#timeoutMs,
@@ -107,6 +111,7 @@ export class Membership {
     }
     // Clear the awaited offsets. After each heartbeat, the coordinator repeats those that are still awaited.
     this.#listener.onOffsetsAwaited([])
+    // Transfer time on a slow network does not count against a request's `timeoutMs`, but does against its `limitMs`.
     const limitMs = this.#heartbeatTimeoutCapMs
     const times = { timeoutMs: Math.min(timeoutMs, limitMs), limitMs }
     const sentAtMs = this.#context.clock.monotonicMs()
@@ -139,6 +144,7 @@ export class Membership {
       this.#listener.onMembershipLost()
       if (!isFenced(error)) throw error
     }
+    // The parts of the consumer that wait for a condition check it again.
     this.#context.changeNotifier.notify()
     return failures
   }

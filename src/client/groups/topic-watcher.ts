@@ -154,6 +154,7 @@ export class TopicWatcher {
 
   start(): void {
     const { client, options } = this.#context
+    // The metadata cache tracks a topic from `retain` until the matching `release`.
     for (const topic of options.topics) client.metadata.retain(topic)
     this.#stopListening = client.metadata.onUpdate(() => this.#checkForTopicChanges())
     this.#matcher?.start(this.#context.fail)
@@ -251,6 +252,8 @@ export class TopicWatcher {
     }
     if (!this.#initialStateByTopic.has(name)) this.#initialStateByTopic.set(name, null)
     const nowMs = clock.monotonicMs()
+    // There is no error yet while the topic may still appear: for `waitMs` after it was first found missing, or after another retriable
+    // error.
     const error = unknownTopicError(name, { unknown, nowMs, waitMs: UNKNOWN_TOPIC_WAIT_MS })
     if (error === null) return false
     this.#existingTopics.delete(name)
@@ -364,6 +367,7 @@ class TopicMatcher {
 
   async #list(connection: Connection, timeoutMs: number): Promise<Listing> {
     const { metadata, environment } = this.#client
+    // `null` requests all topics. `() => false` keeps them out of the cache, which takes only the cluster id, controller and brokers.
     const response = await metadataRequest(metadata.view, null)(connection, timeoutMs)
     metadata.view.applyResponse(response, environment.clock.monotonicMs(), () => false)
     const matches = new Map<string, MatchedTopic>()

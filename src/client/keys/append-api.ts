@@ -1,6 +1,10 @@
 // Sends the client's appends: writes that the leader deduplicates by their id, and stores only if their condition holds. The
 // `KeyDispatcher` queues and retries them. This class routes each *item* (the records of one append, with their id and condition) to its
 // leader, sends `append` requests, and turns the outcomes into receipts and errors. Erasures of keys take the same path.
+//
+// A key's *version* is the log position of its latest record. A *call number* is a random number that a call stores in its batch, as the
+// base sequence. An item's `earlier` is a previous item of the same call whose outcome is unknown, such as a round of an `update`. A *job*
+// is a record for a queue (a share group), and a delayed one waits outside the log until it is due.
 
 import { concatBytes, toByteString } from '../../base/bytes.ts'
 import { fromWireError, type RequestOf, type ResponseOf } from '../../formats/protocol/api.ts'
@@ -97,6 +101,7 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
         requirePartitionExists(topic.name, partition, partitions.length)
       }
     if (dependsOn !== null) requireSameCluster(dependsOn, view.clusterId!)
+    // This throws if the version cannot belong to this partition, and returns a function if only fresh metadata can tell.
     const check =
       condition.type === 'version' ? this.#versions.check(item, condition.version, topic, partition) : null
     if (check !== null) return check
@@ -153,6 +158,7 @@ export class AppendApi implements KeyApi<AppendItem, AppendReceipt> {
       // A broker of 0.6.0 calls the job a duplicate even if the queue that keeps its id taken is abandoned.
       sent.fail(idleQueueError(topic.name, result.idleQueue.groupId), 'none')
     } else {
+      // A later `get()` of this client returns nothing older than this position.
       this.#context.lastPositions.advance(topic.topicId, partition, { offset, leaderEpoch })
       // In a conflict, the condition has failed. With `isFinal`, no earlier attempt of the item was stored either, and none still can be.
       if (outcome === 'conflict')

@@ -39,7 +39,10 @@ export interface AppendItem extends KeyCall, ItemOptions {
   readonly partition: PartitionIndex | undefined
   readonly dependsOn: readonly TokenPosition[] | null
   readonly batch: Uint8Array
-  /** See `CALL_NUMBER_MAX`. Only a caller's id needs one, because no other call knows a generated id. */
+  /**
+   * A random number that the batch stores as its base sequence. The result of a duplicate has the original's number, which shows whether
+   * this call or another one has stored it. Only a caller's id needs one, because no other call knows a generated id.
+   */
   readonly callNumber: number | undefined
   /** Where the last attempt went; null before the first. */
   lastTarget: Target | null

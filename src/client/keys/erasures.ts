@@ -121,6 +121,7 @@ export async function findErasedCopies(
  * Throws as `findErasedCopies` does.
  */
 export async function isErasedResult(call: Call, record: ConsumerRecord): Promise<boolean> {
+  // A job is a record of a queue. Its stored results and progress name it as their source, and so are checked like copies of it.
   const job = parseResultSource(record)
   return Boolean(job?.key) && (await findErased(call, [{ ...job!, record }], lookUpTopic)).size > 0
 }
@@ -139,6 +140,8 @@ export async function mayHaveLostMarker(
   const call = new Call(context, context.settings.requestTimeoutMs)
   try {
     const { topic } = await fetchTopic(call, name)
+    // The query below names no key. It only gets `deletedMarker`, the offset of the last marker that a request has deleted at this leader.
+    // Any earlier record may have been erased.
     if (topic.topicId !== topicId) return true
     return (
       offset < ((await queryLeader(call, topic, partition, { keys: [], records: [] }))?.deletedMarker ?? -1)

@@ -53,11 +53,16 @@ export interface Lookup extends KeyCall {
 
 export interface FoundRecord {
   readonly record: ConsumerRecord
+  /** The consistency token of the record. A write with `ifVersion` succeeds only while this is the key's latest record. */
   readonly version: string
   /** The replica's high watermark at the lookup. The key has no later record below it. */
   readonly committed: EpochPosition
 }
 
+/**
+ * One lookup in a request. If neither `succeed` nor `fail` is called, it is sent again without a backoff. The argument `'none'` of `fail`
+ * says that the attempt had no effect.
+ */
 type Sent = SentCall<Lookup, FoundRecord | null>
 type PartitionResult = ResponseOf<typeof getKeys>['partitions'][number]
 
@@ -72,6 +77,7 @@ interface Group {
 
 export class GetApi implements KeyApi<Lookup, FoundRecord | null> {
   readonly api = getKeys
+  /** While a request with this many calls is in flight, the dispatcher holds further calls back briefly, so that they share a request. */
   readonly lingerCallsMin: number
   readonly #context: ClientContext
   readonly #versions: Versions

@@ -1,5 +1,9 @@
 // The version of a key is the consistency token of its latest record, and a write with `ifVersion` succeeds only while it is current. This
 // file creates versions, and checks that a caller's version belongs to this cluster, topic and partition.
+//
+// A consistency token is a text that lists log positions. A version has one position, whose offset is that after the record, and so never
+// 0. Its text is `v1.<topic id><hash of the topic name><hash of the cluster id>.0-<partition>-<leader epoch + 1>-<offset>.<checksum>`. The
+// numbers are in base 36, and the 0 is the index of the position's topic within the token.
 
 import { crc32c } from '../../base/crc32c.ts'
 import { type EpochPosition, toVltavaError, VltavaError } from '../../model/errors.ts'

@@ -115,6 +115,8 @@ export class InFlightRequests {
   pipelinedLingerMaxMs({ attempts, view }: PartitionQueue): number {
     const times =
       attempts.length === 0 ? undefined : this.#totalsByBroker.get(view?.leader ?? -1)?.responseTimes
+    // `gapMs` is the time by which the usual response exceeds the fastest, which estimates the broker's work. It is at least so long that
+    // no more than about IN_FLIGHT_MAX_REQUESTS fit into one round trip.
     return times?.isDistant(DISTANT_BROKER_MIN_MS)
       ? times.gapMs(IN_FLIGHT_MAX_REQUESTS)
       : Number.POSITIVE_INFINITY

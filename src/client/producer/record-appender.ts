@@ -1,5 +1,8 @@
 // Turns the strings of records into bytes, chooses their partitions and appends them to the accumulator. Records of a topic without
 // metadata wait in its TopicQueue until the sender calls `applyMetadata`, after a metadata update or a deadline.
+//
+// A topic's `view` is its cached metadata, or null while there is none. The client tracks that metadata from `metadata.retain` until
+// `metadata.release`. The timer topic is an internal topic that stores delayed records until they are due.
 
 import { prepareTimers } from '../../formats/protocol/timers.ts'
 import { recordSizeBytes } from '../../formats/record/batch-builder.ts'
@@ -49,6 +52,7 @@ export class RecordAppender {
     const { cpu } = environment
     this.#readClocks()
     checkRecordFields(input)
+    // `dependsOn` is a token of log positions. It travels in a header, and consumers with `causal: true` deliver this record after them.
     const { dependsOn = null } = input
     const positions = dependsOn === null ? undefined : parseToken(dependsOn)
     const converted = toRecordInput(input, cpu, this.#cachedWallMs)
@@ -129,6 +133,8 @@ export class RecordAppender {
   /** The error for the records of a topic without metadata; null while the topic may still appear. */
   missingTopicError(topic: TopicQueue, nowMs: number): VltavaError | null {
     const { metadata, options } = this.#context
+    // `unknown` has the error that a broker reported for the topic. A topic that does not exist fails only after `waitMs`, because a new
+    // one takes a moment to reach all brokers.
     const unknown = metadata.view.unknownTopic(topic.name)
     if (unknown === null) return metadata.bootstrapFailure
     if (topic.name === TIMERS_TOPIC) return this.#timerTopicCreator!.poll()

@@ -12,6 +12,10 @@
 //
 // An *attempt* is one transmission of one batch. `queue.attempts` lists the current attempts of a partition's oldest batches, so the next
 // batch to send is `queue.batches[queue.attempts.length]`. A *view* is the client's cached metadata of the cluster, a topic or a partition.
+//
+// An attempt is *pipelined* if an earlier batch of its partition was in flight when it started. `reenqueue(queue, notBeforeMs)` drops the
+// partition's attempts, so that it sends again from its first batch; 0 means at once. The `stickyPartitioner` chooses the partition for
+// records without a key, and `switchFrom` makes it leave a partition.
 
 import { FREEZE_THRESHOLD_MS } from '../../base/async/deadlines.ts'
 import { messageWithCauses } from '../../base/errors.ts'
@@ -147,6 +151,7 @@ export class Sender {
       this.#handleLeaderChanges(nowMs)
     }
     this.#expireOldLeaderAttempts(nowMs)
+    // A batch that a quota has held back gets a new delivery timeout, which counts from the end of the throttle time.
     for (const queue of this.#accumulator.queuesWithExpiredBatches(nowMs))
       this.#throttles.extendDeadlines(queue, options.deliveryTimeoutMs)
     this.#failExpiredBatches(nowMs)
@@ -469,6 +474,7 @@ export class Sender {
   }
 
   #attemptEnded(attempt: SendAttempt, outcome: BatchAck | VltavaError): void {
+    // `endAttempt` stores the outcome in the attempt. It returns false if the attempt has already ended, or is no longer current.
     if (this.#accumulator.endAttempt(attempt, outcome)) this.#handleResultsInOrder(attempt.queue)
   }
 

@@ -2,6 +2,9 @@
 // no other member gets the record. The consumer renews the lock until it sends its verdict: `accept` (done), `release` (deliver it again),
 // `reject` (failed for good) or `return` (given back without counting as an attempt). A delivery can also be cancelled, even before it has
 // arrived.
+//
+// A queue is a Kafka share group. A *job* is one of its records, and a *worker* is a member that runs a handler for each job. A *dead
+// letter* is the copy of a job that has failed for good, in another topic. The `Delivery` is also the context that the handler gets.
 import { QueueNode } from '../../base/collections.ts'
 import type { CancelledJobs } from '../../formats/protocol/queues.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -68,6 +71,7 @@ export class Delivery implements Attempt, HandlerContext {
   mayBeAbandoned = false
   /** Whether the job was cancelled. The broker has then finished the record, and only waits for the handler to end. */
   isCancelled = false
+  /** The key and the value, which a typed worker sets once it has decoded the record. */
   decoded: Attempt['decoded']
   /** null until the handler is called. */
   startedAtMs: number | null = null

@@ -1,6 +1,7 @@
 // Fetches jobs for a queue worker. A fetch *acquires* records: the leader locks them for this worker. So the worker asks for only as many
 // records as its handler pool has free *slots*, and each fetch *reserves* the slots that it asks for. Fetches go to *targets*: the
 // partitions of one priority at one leader.
+// A target's `id` stands for its broker and priority. Its `key` changes with its partitions or their leader epochs.
 //
 // A fetch has no field for its kind. The kind follows from the arguments `maxRecords` and `maxWaitMs` of `#send`:
 //
@@ -14,6 +15,8 @@
 // Without priorities, a watch acquires one record while there are more free slots than targets, which saves that job a round trip. The
 // other fetches leave a slot for it, unless waiting records need that slot. A record that finds no slot is returned, and costs no attempt.
 // With priorities, `PriorityTurns` divides the slots. A last attempt waits until the `LastAttemptGate` gives this worker its turn.
+// The workers of one client share that gate. A turn first pauses all other jobs for a limited time (`pausesOthers`). The gate's `filter`
+// says which abandoned records an ordinary fetch may acquire: those that are not on their last attempt, or none while a turn is needed.
 //
 // Without priorities, a fetch for records also grants a *window*, unless it is for a last attempt. That is a part of the free slots, which
 // a distant leader fills by pushing further responses until the next fetch arrives.

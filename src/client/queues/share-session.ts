@@ -5,6 +5,10 @@
 // A lock covers the records that one fetch acquired in one partition. It expires unless it is renewed, and the broker then delivers its
 // records again, unless that was their last attempt. A lock that may have expired is *in doubt*: no handler starts on its records until a
 // renewal has settled that. The locks belong to one connection, so the session ends with that connection.
+//
+// A delivery's `status` is `open` until `Delivery.decide` gives it a verdict, which it queues through `lock.acknowledge`. It is then
+// `decided`, and it is `ended` once the verdict is sent or the lock is lost. A release counts as an attempt unless it has a `delayMs`, and
+// a return never does. The consumer's loop calls `maintain`, and the context's `wake` and `wakeAt` schedule a run of that loop.
 
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { fromWireError, type RequestOf, type ResponseOf } from '../../formats/protocol/api.ts'

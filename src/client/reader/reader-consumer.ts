@@ -69,6 +69,7 @@ export class ReaderConsumer implements BatchSource {
       if (this.isClosed) throw closedError('consumer')
       const fetcher = this.#start()
       states = [...fetcher.partitions.values()]
+      // The offset is -1 until the start position of the partition is known.
       missing = states.find(({ position }) => position.offset < 0)
       if (states.length > 0 && missing === undefined) return true
       if (fetcher.failure !== null) throw fetcher.failure
@@ -185,6 +186,8 @@ export class ReaderConsumer implements BatchSource {
 
 /** Moves the partition's position past the batch. */
 function advance({ state: { position }, leaderEpoch, firstOffset, nextOffset }: BufferedBatch): void {
+  // All records delivered from `epochStartOffset` on have the position's leader epoch. If a new leader lacks that epoch, the fetcher goes
+  // back at least that far. `moveTo` overwrites the field, so it is set again afterwards.
   const epochStartOffset = position.leaderEpoch === leaderEpoch ? position.epochStartOffset : firstOffset
   position.moveTo({ offset: nextOffset, leaderEpoch })
   position.epochStartOffset = epochStartOffset

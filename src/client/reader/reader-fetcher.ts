@@ -2,6 +2,9 @@
 // leaders, with one sessionless long poll per broker, or several with `keys`. It fetches only while no batch is buffered, so a partition's
 // position is also its fetch offset whenever a response arrives. reader-consumer.ts calls `sendRequests` for each round. A failed partition
 // is retried after the next update of `TopicMetadata`, at the end of this file.
+//
+// reader-consumer.ts also takes the batches out of `batches`, and moves a partition's position past each one that it delivers. With the
+// option `keys`, the brokers return only the records with those keys.
 
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { InterruptibleSleep } from '../../base/async/waiting.ts'
@@ -245,6 +248,7 @@ export class ReaderFetcher {
     const { clock } = environment
     const { maxWaitMs: limitMs, requestTimeoutMs, maxBytes: limitBytes, isolation } = this.#options
     const keys = this.#keys
+    // With `keys`, the long polls start short, and grow with the age of the reader up to the limit.
     const maxWaitMs = keys ? filteredWaitMs(limitMs, clock.monotonicMs() - this.#startedAtMs) : limitMs
     const maxBytes = this.#maxBytes
     const partitions = requests.map((request) => {
@@ -494,6 +498,7 @@ export class TopicMetadata {
       deadlineMs: clock.monotonicMs() + timeoutMs,
       tryLast,
     })
+    // The last argument selects the topics to cache. So the shared view takes only the cluster and its brokers, and needs no time.
     view.applyResponse(response, 0, () => false)
     return this.view.applyResponse(response, clock.monotonicMs(), (name) => name === this.#name)
   }

@@ -79,10 +79,12 @@ export class Reader {
     )
     return {
       name,
+      // `openTable` reads the topic with these two. `format` has the topic's name and codecs.
       '~parts': [format, this.#context],
       records: (recordsOptions = {}) =>
         new RecordStream(format, recordsOptions, (consumerOptions) => {
           if (this.#closing !== null) throw closedError('reader')
+          // In Cloudflare Workers, this throws if the reader belongs to another HTTP request. Elsewhere it does nothing.
           requireOwnRequest(this.#context)
           return new ReaderConsumer(this.#context, resolveReaderConsumerOptions(consumerOptions))
         }),
@@ -91,6 +93,7 @@ export class Reader {
 
   /** Ends all loops and closes the connections. Repeated calls wait for the first. */
   close(): Promise<void> {
+    // Each ReaderConsumer adds itself to this set, and removes itself when it ends.
     for (const consumer of this.#context.consumers) consumer.stop()
     this.#closing ??= this.#context.connections.close()
     return this.#closing

@@ -78,6 +78,9 @@ export function ownTransactions(context: ClientContext, abort?: CallAbort): OwnT
     context.environment.transactionScope?.enclosing().some((own) => own.producerId === producerId) === true
   const isBlockedByOwn = ({ blockedBy }: BlockedPartition): boolean =>
     blockedBy !== null && isOwn(blockedBy.producerId)
+  // A partition is *blocked* while an open transaction holds back its records from the last stable offset on; `blockedBy` is the oldest
+  // such transaction. `firstEnds` has the ends of the partitions when the wait began, and the read needs no later records. In the result,
+  // `isUncommitted` marks a partition that does not fail the read; for any other, `requireComplete` throws TRANSACTION_STILL_OPEN.
   return async (blocked, firstEnds, waitedMs) => {
     if (!blocked.some(isBlockedByOwn)) return null
     const writers = await Promise.all(

@@ -1,6 +1,9 @@
 // Sends one `read` request to one replica, and checks the response against the caller's consistency token. A token is a set of log
 // positions, such as those of the caller's own writes, that the replica must have committed before it responds. A position can never be
 // reached if its record was `lost` in an election, or is `unwritten`.
+//
+// A position is the offset after a record, with that record's leader epoch. It is `unwritten` if it lies beyond the end of the log.
+// `abort.step` awaits one step of a call, and rejects with ABORTED as soon as the caller's signal aborts.
 import { settledWithin } from '../../base/async/waiting.ts'
 import type { RequestOf } from '../../formats/protocol/api.ts'
 import { read } from '../../formats/protocol/fetch.ts'
@@ -88,8 +91,10 @@ export async function readReplica(
     partition,
     ...body.committed,
   }
+  // The response has one verdict for each position in `after`.
   const unmet = after.filter((_, i) => verdicts[i] === 'lost' || verdicts[i] === 'unwritten')
   if (unmet.length > 0) {
+    // Removes the unmet positions from the token, and adds `committed` in their place.
     tokenPositions.replaceVerifiedPositions(unmet, committed)
     throw missingTokenRecordError(unmet[0]!, {
       committed,

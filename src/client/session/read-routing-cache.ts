@@ -1,4 +1,7 @@
 // Caches topic metadata and replica health between `client.read()` calls, so that a read takes one round trip.
+//
+// The metadata itself is in `context.metadata`, which tracks a topic from `retain` until the matching `release`. This class retains the
+// most recently read topics. The *preferred* replicas of a partition are the readable ones that the option `readFrom` selects.
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
@@ -47,6 +50,7 @@ export class ReadRoutingCache {
       this.#evictTopic(name)
       metadata.requestTopic(name)
       const isLate = nowMs >= deadlineMs
+      // `abort.step` rejects with ABORTED as soon as the caller's signal aborts.
       if (!isLate) await abort.step(() => this.sleep(deadlineMs - nowMs))
       const error = metadata.view.topic(name) === null ? this.#missingTopicError(name, isLate) : null
       if (error !== null) throw error
@@ -58,6 +62,7 @@ export class ReadRoutingCache {
     const { metadata, settings, environment } = this.#context
     const nowMs = environment.clock.monotonicMs()
     const choice = { view: metadata.view, topic, readFrom, rack: settings.rack }
+    // If `readFrom` selects followers but none of them is known to be in sync, newer metadata may show one.
     if (nowMs - topic.refreshedAtMs > AVOID_REPLICA_MS && lacksPreferredReplica(partition, choice))
       metadata.requestRefresh()
     const replicas = preferredReplicas(partition, choice).filter(
@@ -93,6 +98,8 @@ export class ReadRoutingCache {
 
   #missingTopicError(name: string, isLate: boolean): VltavaError | null {
     const { metadata, environment } = this.#context
+    // `unknown` has the error that a broker reported for the topic. A topic that does not exist fails only after `waitMs`, because a new
+    // one takes a moment to reach all brokers.
     const unknown = metadata.view.unknownTopic(name)
     const state = { nowMs: environment.clock.monotonicMs(), waitMs: isLate ? 0 : UNKNOWN_TOPIC_WAIT_MS }
     const error =

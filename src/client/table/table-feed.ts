@@ -152,16 +152,22 @@ export class TableFeed {
     const keys = given && (await Promise.all(given.map(async (key) => await source.encodeKey(key))))
     this.keys = encodeFilterKeys({ keys, from: 'beginning' }, source.environment.cpu)
     await this.#waitForTransactions()
+    // Warn if the topic's retention deletes records, because a key that is rarely written then disappears from the table.
     warnIfStateExpires(source.warnings, this.lastLookup!.topic, true)
     await Promise.all([this.#runPasses(), this.#checkRegularly()])
   }
 
+  /**
+   * A load ends at the last stable offset, so an open transaction would hide the acknowledged records after it. This waits for the
+   * transactions that are open now, and throws TRANSACTION_STILL_OPEN if the load would still miss records after `transactionWait`.
+   */
   async #waitForTransactions(): Promise<void> {
     const { topic, environment } = this.source
     const blocked = await findBlockedPartitions({
       topic,
       timeoutMs: toMs(this.#options.transactionWait),
       clock: environment.clock,
+      // This ends the wait early if the table is opened inside the callback of a transaction that blocks it.
       own: this.source.ownTransactions,
       lookUp: async () => (await this.#lookUp()).partitions,
       sleep: (delayMs) => this.#sleeper.sleep(delayMs),
@@ -305,6 +311,7 @@ export class TableFeed {
   async #lookUp(): Promise<Lookup> {
     this.throwIfStopped()
     const requestedAt = this.#now()
+    // `chosenPartitions` gives the partitions to which `keys` confines the table, or null if it needs all.
     const bounds = await this.source.lookUp(
       (topic) =>
         chosenPartitions({ from: 'beginning', partitions: null }, this.keys, topic) ?? [

@@ -1,5 +1,9 @@
 // The public side of a table: `Table`, its snapshots, and the waits until it has applied a part of the log. A `TableFeed` reads the topic
 // in the background, and keeps the rows.
+//
+// `feed.check()` asks the leaders for the topic's metadata and offsets, and `feed.lastLookup` keeps the latest result. `feed.keys` is the
+// option `keys`, encoded, which limits the table to those keys. A consistency token is a text that names log positions, such as that of a
+// write. A row's id is its encoded key, as a string with one character for each byte.
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { toByteString } from '../../base/bytes.ts'
 import { messageWithCauses } from '../../base/errors.ts'
@@ -40,6 +44,7 @@ export async function loadTable<Value, Key, ValueInput, KeyInput>(
   abort.throwIfAborted()
   const feed = new TableFeed(source, options)
   try {
+    // `hasApplied` is false until the feed has loaded the topic, so with no positions this waits for just that load.
     await waitUntilApplied(feed, { call: 'table', abort, timeoutMs: toMs(options.timeout) }, () =>
       Promise.resolve([]),
     )
@@ -218,6 +223,7 @@ export class Table<Value, Key = string, ValueInput = Value, KeyInput = Key>
         'INVALID_ARGUMENT',
         `${call}: ${showValue(key)} is not among the table's keys. Write it through the topic.`,
       )
+    // A topic has a key index if its config `key.index` is true.
     const usesAppend = feed.keys !== undefined && hasKeyIndex(feed.lastLookup!.topic.configs)
     const receipt = await this.#writer({ key, value, signal: options.signal, usesAppend })
     try {

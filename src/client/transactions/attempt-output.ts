@@ -43,6 +43,10 @@ export interface AttemptOutputOptions {
 }
 
 export class AttemptOutput implements WorkerTransaction, TransactionWriter {
+  /**
+   * Tracks the handler's calls on this `tx`, and keeps their first failure even if the handler has caught it. `send` reaches `write`
+   * through `sendIn`, which registers the call here, and turns a delayed record into a record of the timer topic.
+   */
   readonly writes = new PendingWrites()
   readonly #options: AttemptOutputOptions
   readonly #records: ProducerRecord[] = []

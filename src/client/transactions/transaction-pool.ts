@@ -53,6 +53,7 @@ export class TransactionPool {
     const producer = await this.#borrow(options)
     try {
       this.#checkMayBegin(producer, options)
+      // This creates the inner producer that sends the records, and throws if its compression is not supported.
       producer.producerWith(options.producer)
       await producer.begin(options.timeoutMs)
     } catch (thrown) {
@@ -139,6 +140,7 @@ export class TransactionPool {
   async #borrow(options: ResolvedTransactionOptions): Promise<TransactionalProducer> {
     const { signal, transactionalId } = options
     if (this.#phase !== 'open') throw closedError('client')
+    // In Cloudflare Workers, this throws if the client belongs to another HTTP request. Elsewhere it does nothing.
     requireOwnRequest(this.#context)
     if (signal?.aborted) throw abortedError(signal, { call: 'transaction' })
     this.#sweepIfDue()
@@ -215,6 +217,7 @@ class TimeoutStretcher {
    */
   async run<T>(minMs: number, transact: (timeoutMs: number) => Promise<T>): Promise<T> {
     const { environment, commitTimes } = this.#context
+    // `atLeast(0)` is the duration of the longest recent transaction that timed out, with some headroom; 0 if there was none.
     const neededMs = Math.max(
       commitTimes.timeForMs(REQUESTS_PER_TRANSACTION),
       this.#timedOut?.atLeast(0) ?? 0,

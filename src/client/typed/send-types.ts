@@ -4,6 +4,10 @@
 // The compiler infers two views of an argument: `Given` is its own type, and `Fields` has its properties. The helpers are in
 // ../common/argument-inference.ts. `Exclusive` refuses options that are set together. `CheckedInLiterals` checks an object literal against
 // all options, but a variable only against the common ones. `IfCalled` chooses one type in a call, and another in `Parameters`.
+//
+// `OptionType<Options, 'id'>` is the type of that option, and includes `Absent` if it may be left out. `IfSet<Option, Type, A, B>` is `A`
+// if the option has that type, `B` if it is absent or undefined, and otherwise both. `IfDelayed` chooses in the same way by `delay` and
+// `at`. `OnlyWith<Fields, 'id', More>` allows the options `More` only if `Fields` has an `id`.
 
 import type { Duration } from '../../base/units.ts'
 import type { AbortOptions } from '../common/abort.ts'

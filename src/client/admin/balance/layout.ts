@@ -1,5 +1,8 @@
 // The input of the balance planner, and the working copy of it (`Layout`) in which the planner moves replicas. The planner measures sizes
 // as weights: a partition of the mean size weighs 1.
+//
+// A *sidelined* broker leaves its work to others, because its disk is much worse than theirs. An *observer* is a replica that never joins
+// the ISR.
 import type { Shares } from '../../../model/even-shares.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import type { Topology } from '../../../model/replica-spread.ts'
@@ -88,8 +91,9 @@ export interface Layout {
   /** The brokers that may give up replicas, sorted by id. */
   readonly brokers: readonly BrokerState[]
   readonly partitions: readonly PartitionState[]
+  /** The rack and the host of each broker, over which the replicas of a partition are spread. */
   readonly topology: Topology
-  /** Counts the replicas of all partitions, also of those that must stay. */
+  /** Counts each broker's replicas, by topic and in total. It covers all partitions, also those that must stay. */
   readonly shares: Shares
 }
 

@@ -5,6 +5,10 @@
 // A step is taken if it spreads its partition better over racks and hosts, or as well and evens out the brokers. That has three goals, in
 // this order: no overloaded broker, even shares of each topic, and even totals (`moveGain`). Where it can, a step keeps the partition
 // within a *lane*, a small group of brokers that replicate only among themselves (ADR 119).
+//
+// Sizes are *weights*: a partition of the mean size weighs about 1, and a broker weighs as much as its replicas together. A broker with a
+// `restriction` (fenced, cordoned, sidelined for a bad disk, or full) gains no replicas. Of those brokers, only a full one may give any up
+// (`mayGiveUp`). The search changes a partition's `synchronous`, and its `original` stays as it was before the plan.
 
 import { groupBy } from '../../../base/collections.ts'
 import { DiskRoom } from '../../../model/disk-space.ts'

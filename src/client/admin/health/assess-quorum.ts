@@ -1,5 +1,8 @@
 // The health check's findings about the controller quorum: no active controller, silent voters, missing votes, and too many voters in one
 // rack. No I/O. If the quorum could not be described, `quorum` is a string that says why.
+//
+// `learners` are the controllers that follow the quorum without a vote. `nonVoters` has those, and also the expected controllers that are
+// absent, each with the reason as its `state`. A finding without a `severity` gets the one of its code in `PROBLEMS`.
 
 import { plural } from '../../../base/display.ts'
 import type { NodeId } from '../../../model/ids.ts'

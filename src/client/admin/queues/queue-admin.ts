@@ -1,6 +1,9 @@
 // `client.admin.queues`. Each method validates its options and starts a *call*, which carries the timeout and the abort signal through all
 // of its requests and retries. Pausing and pinning are switches that are stored as group configs. A queue's *policy* is its rules for
 // attempts, backoff, order and limits, which joining workers set unless it is pinned.
+//
+// A method that changes something goes through the call's `run`, which marks its error as not `definite` if a change may have been applied.
+// A *dead letter* is the copy of a job that the queue has given up, in a separate topic.
 import { deleteQueue, listQueues, resetQueue } from '../../../formats/protocol/queue-admin.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import { type Call, fetchTopic } from '../../cluster/call.ts'
@@ -246,6 +249,7 @@ export class QueueAdmin {
       const current = await fetchQueue(call, requireGroupId(queue, 'queues.reset')).then(
         ({ response }) => response,
         (error: unknown) => {
+          // If the reset names its topics, the queue need not exist yet.
           if (topics === null || toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error
           return { members: [], topics: [] }
         },
@@ -256,6 +260,8 @@ export class QueueAdmin {
         partition,
         startOffset,
       }))
+      // With `create`, the lookup of the coordinator creates its internal topic if that is missing, and does not fail with
+      // GROUP_ID_NOT_FOUND.
       const coordinator = new Coordinator(this.#context, queue, { create: true })
       // The offsets are absolute, so the request is safe to retry.
       if (!dryRun) await call.send(resetQueue, { groupId: queue, partitions }, coordinator)

@@ -74,7 +74,11 @@ export async function withDefaultsChange(
   return { topics: listed, unseen: { before: resolveOld(plain), after: resolveNew(plain) } }
 }
 
-/** Reads the topic defaults from the description of the settings of all brokers. */
+/**
+ * Reads the topic defaults, which are broker settings such as log.retention.hours, from the description of the settings of all brokers.
+ * They have two layers: the dynamic values (`all-brokers`) take precedence over those in the brokers' own configuration (`node`). In the
+ * description, `isDefault` means that no dynamic value is set, and `defaultValue` is the value without one, or '' if there is none.
+ */
 export function describedDefaults(settings: readonly ConfigDescription[]): TopicDefaults {
   const defaults = settings.filter(({ name }) => isTopicDefault(name))
   const withoutDynamic = defaults.filter(

@@ -1,4 +1,8 @@
 // Tells which stored records a change of configs would delete, so that the console and the CLI can ask before they make it.
+//
+// `configLosses` compares a topic's effective configs before and after the change. Each `ConfigLoss` is one way in which records are lost:
+// by a tighter `retentionMs` or `retentionBytes`, or by `deletes`. That is `any` if any record can be deleted, and `remote` for those that
+// are only in the object store. A loss with none of these affects no stored record at once.
 import { forEachConcurrently } from '../../../base/async/concurrency.ts'
 import { plural } from '../../../base/display.ts'
 import { isTopicDefault } from '../../../core/metadata/settings/topic-defaults.ts'
@@ -45,6 +49,7 @@ export async function previewDeletion(
   try {
     if (topic !== null)
       return await countDeletion(admin, [await withTopicChange(admin, topic, change)], nowMs)
+    // `unseen` has the configs of a topic without overrides. It stands for the topics that the caller may not list.
     const { topics, unseen } = await withDefaultsChange(admin, change)
     const preview = await countDeletion(admin, topics, nowMs)
     const hiddenLosses = configLosses(unseen.before, unseen.after).filter(affectsStoredRecords)
@@ -157,6 +162,7 @@ async function expiredEnd(admin: Admin, topic: string, retentionMs: number, nowM
 }
 
 async function excessEnd(admin: Admin, topic: string, retentionBytes: number): Promise<LossEnd> {
+  // A survey asks every broker, here for the sizes of its logs. A broker that has not responded has no `answer`.
   const rows = (await admin.surveys.logs(topic)).flatMap(({ answer }) => answer?.logs ?? [])
   // Segments that are both on disk and in the object store count twice, which errs towards a larger loss.
   const sizes = new Map(rows.map(({ partition, bytes, remoteBytes = 0 }) => [partition, bytes + remoteBytes]))

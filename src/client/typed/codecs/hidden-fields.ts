@@ -88,6 +88,7 @@ export function* findHiddenFields<Encoded>(
   )
   const isMoved = isWithin(moves)
   const all = leavesOf(rest).filter(({ value }) => value !== undefined)
+  // `isMoved` is true for a leaf at or below one of the `moves`. A field is a list of leaves, such as the `id` of every item of an array.
   const suspectFields = fieldsOf(all.filter(isMoved))
   if (suspectFields.length === 0) return { needless, required: [] }
 
@@ -99,6 +100,7 @@ export function* findHiddenFields<Encoded>(
   function* tryFields(fields: readonly Leaf[][], count: number): Trials<Tried[]> {
     const tried: Tried[] = []
     for (const leaves of fields) {
+      // An *effect* is one other value for the field that the schema accepts, with the places of the output for that value.
       const effects = yield* findEffects(format, rest, leaves, count)
       tried.push({ leaves, effects, changed: [...new Set(effects.flatMap((one) => changedIn(one.places)))] })
     }
@@ -196,6 +198,7 @@ function isOneToOne({ leaves, effects }: Tried, own: readonly string[], places: 
   const shown = new Map(own.map((place) => [place, places.get(place)]))
   // Other texts have given other numbers or times, so those were parsed from it.
   const areParsed = [...shown.values()].every(isParsed)
+  // A value is *masked* if the output depends on it but no longer shows it, as with a hash, or '**** 4242' for a card number.
   return leaves.every(({ value }) => (areParsed && /\d/.test(String(value))) || !isMasked(value, shown))
 }
 
@@ -209,6 +212,7 @@ function isMappedEnum(leaves: readonly Leaf[], output: unknown): boolean {
 
 /** Takes the places that have the values of these leaves, if all are there. So one place never accounts for two fields. */
 function takeEqual(leaves: readonly Leaf[], free: Map<string, unknown>): boolean {
+  // `identityOf` ignores case and surrounding spaces, and equates a number with its text, and a Date with its ISO text or Unix time.
   const counts = new Map<unknown, number>()
   for (const identity of leaves.map(({ value }) => identityOf(value)))
     counts.set(identity, (counts.get(identity) ?? 0) + 1)

@@ -1,4 +1,9 @@
 // The `msgpack` codec. It has a file of its own, so that a bundle which does not use it can leave out the library msgpackr.
+//
+// A *loss* is a part of a value that MessagePack cannot store. Encoding first walks the value and collects its losses, and `prependKey`
+// adds a child's key to the paths of those that were found in that child. `withSchema` then judges them. Without a schema, it refuses lost
+// `contents`, but accepts a `method` that is left out, and an undefined array `item` that becomes null. With a schema, a loss matters only
+// if the schema reads that part or passes it on (`checkLosses`).
 // biome-ignore lint/style/noRestrictedImports: This file is the one place of its layer that knows the package.
 import { Packr } from 'msgpackr/pack'
 import { toStringTag } from '../../../base/type-checks.ts'
@@ -63,6 +68,7 @@ export function msgpack(schema?: StandardSchema): Codec<unknown> {
     }
   }
   const serialize = (value: unknown, check: ValueCheck): Uint8Array => {
+    // This counts the depth of the walk, and throws if the value is nested too deeply.
     check.nesting = new Nesting()
     return packr.pack(toPackable(value, check))
   }
@@ -165,6 +171,7 @@ function toPackableObject(object: object, isInstance: boolean, check: ValueCheck
   check.nesting?.enter()
   for (const key in object) {
     const child = (object as Record<string, unknown>)[key]
+    // This skips the methods and the inherited properties of a class instance.
     if (isInstance && !isData(object, key, child)) continue
     const earlierCount = check.losses.length
     if (typeof child === 'function') addLostType(check, child, 'method')
@@ -203,6 +210,7 @@ function toPackableInstance(value: object, check: ValueCheck): unknown {
     }
   }
   if (ArrayBuffer.isView(value)) return Array.from(value as Float64Array)
+  // An object has hidden contents if its own properties do not hold its data, as with a Promise or a WeakMap.
   if (!isNativeError(value) && !hasHiddenContents(value)) return toPackableObject(value, true, check)
   addLostType(check, value)
   return null

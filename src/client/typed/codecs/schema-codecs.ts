@@ -5,6 +5,10 @@
 // A format may be unable to store a part of a value, such as a Map or a method in JSON. That part is a *loss*, and the codec refuses the
 // value if a consumer would notice it. `withSchema` encodes a value in these steps: the format serializes it and lists the losses,
 // `checkLosses` judges those, the schema validates it, and a `Store` chooses what the record holds.
+//
+// A schema's output can differ from its input: it may drop fields, generate defaults or transform values. Consumers run the schema again on
+// the stored value, so that must give the same output. The input would not do if a default is generated, and would reveal dropped fields.
+// The output would not do if the schema refuses it or transforms it again. So a `Store` tries mixtures of the two.
 import { andThen, isPromiseLike, type MaybeAsync } from '../../../base/async/promises.ts'
 import { brandErrorClass } from '../../../base/errors.ts'
 import { isDate, isError, toStringTag } from '../../../base/type-checks.ts'

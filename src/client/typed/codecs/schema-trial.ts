@@ -2,6 +2,9 @@
 // schema on a changed copy of a value. A series of trials is a generator, so that one text serves synchronous and async schemas. Other
 // values in one field show the *effects* of that field on the output. A *leaf* is a part of a value without parts of its own, and a
 // *place* is the path of a leaf in the output.
+//
+// With trials, the client finds the fields that a schema hides from readers (hidden-fields.ts), and a value to store from which readers get
+// the same output again (stored-form.ts). A `Format` serializes and parses values, and a `Read` runs the schema on one without throwing.
 import { isPromiseLike, type MaybeAsync } from '../../../base/async/promises.ts'
 import { groupBy } from '../../../base/collections.ts'
 import { isDate } from '../../../base/type-checks.ts'

@@ -6,6 +6,10 @@
 // The search costs further validations, so it is skipped where its result is known: if the output has the same contents as the input, apart
 // from conversions and new names that the search has met before. A *conversion* is a change of one field's value, such as from an ISO text
 // to a Date. The search is a generator of *trials*: each `yield` of a value returns the schema's result for it (schema-trial.ts).
+//
+// A value is *masked* if the output no longer shows it, as with a hash or '**** 4242'. A field is *hidden* if it is masked or missing in
+// the output, unless trials prove that the schema passes it on, as a renaming does. In a `Difference`, `before` is from the first value and
+// `after` from the second, and undefined means absent. `placesOf` maps the JSON of each leaf's path to the leaf's value.
 import type { Clock } from '../../../base/clock.ts'
 import type { AnyCodec } from './codec.ts'
 import { findHiddenFields, onRead } from './hidden-fields.ts'
@@ -357,6 +361,7 @@ function* findIgnored<Encoded>(
   for (const { path } of added.slice(0, ROUNDS_MAX)) {
     const [field] = fieldsOf(leavesOf(valueAt(stored, path), path).filter(({ value }) => value !== undefined))
     if (field === undefined) continue
+    // An *effect* is the schema's output after the field has been given another value.
     const [effect] = yield* findEffects(format, stored, field, 1)
     const place = JSON.stringify(field[0]!.path)
     if (effect !== undefined && places.has(place) && !changedPlaces(places, effect.places).includes(place))

@@ -1,5 +1,8 @@
 // Sends the records of one `sendAll` call. A `Bulk` collects and encodes them. A `BulkDelivery` sends a list as fast as the producer's
 // buffer takes it, and reports it as one outcome. A `StreamDelivery` sends an async iterable in parts, each as a list.
+//
+// An error is *definite* if the operation certainly had no effect. `CallAbort.step` runs a wait, and rejects as soon as the call's signal
+// aborts; the work that it waited for goes on.
 import { deferred, isPromiseLike, type MaybeAsync } from '../../../base/async/promises.ts'
 import type { Clock, Timer } from '../../../base/clock.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
@@ -35,6 +38,7 @@ export function withDefaultRetry<Result>(
   retry: JobRetryOptions | undefined,
 ): Bulk<Result> {
   if (retry === undefined) return bulk
+  // This call only validates the option.
   withRetryHeader([], retry, 'sendAll')
   return { ...bulk, add: (record) => bulk.add(addRetry(record, retry)) }
 }
@@ -47,6 +51,7 @@ function addRetry(record: Given, retry: JobRetryOptions): Given {
 
 /** The part of a producer that takes records with backpressure. */
 interface Sink<T> {
+  /** Returns false if the buffer has no room for the record. Try again after `writable` has resolved. */
   enqueue(record: T, onSettled: OnSettled): boolean
   writable(): Promise<void>
 }

@@ -138,6 +138,7 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
     this.#consumer = createConsumer(options)
     this.#decoder = new RecordDecoder(format)
     if (keys === undefined) return
+    // Most readers with keys are idle, so their fetches wait longer, which saves requests.
     if (follow && options.maxWait === undefined) options.maxWaitMs ??= FILTERED_MAX_WAIT_MS
     // The key codec may be async, so the consumer with the key filter is created later. Until then the first consumer stands in for it:
     // that one has checked the options, and notices if the stream is closed.
@@ -193,6 +194,7 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
     if (cursor === null || this.#consumer.isClosed) return null
     let raw: ConsumerRecord | null = null
     try {
+      // The decoder skips the tombstone that marks an erased key, unless the topic is declared with `tombstones`.
       do {
         raw = null
         if (!cursor.next() || cursor.offset >= this.#cursorEnd) {
@@ -270,6 +272,8 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
     const { from, signal, transactionWaitMs: timeoutMs } = this.#options
     // This comes first, because a start such as `{ last: n }` depends on the last stable offset too.
     const blocked = await consumer.waitForTransactions({ timeoutMs, signal })
+    // `blocked` lists the partitions that open transactions still hold back. This throws TRANSACTION_STILL_OPEN unless the read would miss
+    // nothing, which can be so inside a transaction's callback.
     requireComplete(blocked)
     const starts = await consumer.positions()
     const ends = await consumer.endOffsets({ signal })
@@ -295,6 +299,7 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
   }
 }
 
+/** A codec marked `~contextual` also needs to know the topic, the part of the record and the headers. */
 async function encodeKeys({ topic, key: codec }: TopicFormat, keys: readonly unknown[]): Promise<FilterKeys> {
   const encode = async (key: unknown): Promise<FilterKeys[number]> =>
     await (codec['~contextual'] ? codec.encode(key, { topic, part: 'key', headers: {} }) : codec.encode(key))

@@ -1,6 +1,9 @@
 // Finds the copies of one failed job: its dead letter, and its "replays", which are the records that a replay of that dead letter has put
 // into the queue's retry topic. The leaders of those topics do the search, so that the client's cost does not grow with the failures of
 // other jobs.
+//
+// A *queue* is a share group, so its name is a group id, and a *job* is one of its records. A job is identified by its topic, partition,
+// offset and timestamp. A letter's `source` names the job that failed. A letter is *pending* until an operator replays or skips it.
 import { findJobCopies } from '../../../formats/protocol/queue-jobs.ts'
 import type { Offset, PartitionIndex } from '../../../model/ids.ts'
 import { type DeadLetterInfo, retryTopicName } from '../../../model/queues/dead-letter-format.ts'
@@ -63,6 +66,7 @@ export async function* lettersOfJob(
   },
 ): AsyncGenerator<DeadLetter> {
   const { queue, job, topic, all } = query
+  // The scan fixes the end offset of each partition, and has the `committedOffset` up to which replays have handled its letters.
   const scan = await startScan(call, await findTopic(call, topic), TRANSACTION_WAIT_MS)
   for (const scanned of scan.partitions) {
     const { partition, committedOffset, logStartOffset, endOffset } = scanned
@@ -73,6 +77,7 @@ export async function* lettersOfJob(
       for await (const { letters } of scan.pages(scanned, { from: offset, to: offset + 1 }))
         yield* letters.filter(({ source }) => isCopyOf(source, queue, job))
   }
+  // Throws TRANSACTION_STILL_OPEN if an open transaction has hidden letters from the scan.
   requireAllLetters(scan.heldBack)
 }
 
@@ -81,6 +86,7 @@ export async function findReplays(search: JobSearch, job: TimedAddress): Promise
   const call = startLetterCall(search.client, search.signal, CALL_NAME)
   const topic = retryTopicName(job.topic, search.queue)
   const { logs, blocked } = await fetchStableOffsets(call, await findTopic(call, topic), TRANSACTION_WAIT_MS)
+  // Throws TRANSACTION_STILL_OPEN if a transaction that outlasted the wait hides records.
   requireComplete(blocked)
   const found = await Promise.all(
     Array.from(logs, ([partition, { logStartOffset: from, lastStableOffset: to }]) =>

@@ -276,6 +276,8 @@ async function runWait<T extends object>(
     reason = latest
   }
   client.jobWaits.count++
+  // `attemptWithin` gives the wait a call and a signal of its own. It returns a failure or a timeout, and throws only if the caller has
+  // aborted or the client was closed. `unlessCallEnded`, further down, treats a caught error in the same way.
   const outcome = await attemptWithin(whole, timeoutMs, (call, signal) =>
     call.abort.step(() => run({ client, topic, queue, call, signal, onWaiting })),
   ).finally(() => client.jobWaits.count--)
@@ -488,6 +490,7 @@ function untilStatus(
 ): Promise<JobStatus> {
   let job = named
   const step = async (call: Call): Promise<JobStatus | null> => {
+    // `jobCalls` limits the client's lookups in flight. An id can be reused, so `pinJob` makes later polls name the very job found here.
     const found = await wait.client.jobCalls.run(call, () => findJob(call, { ...wait, job }))
     job = pinJob(job, found)
     wait.onWaiting(`Its state is "${found.status.state}".`)

@@ -223,6 +223,8 @@ function checkOption(table: OptionTable, options: object, name: string, method: 
     throw invalidArgument(method, `leave out "${name}": ${reason}`)
   }
   const known = Object.keys(table)
+  // This throws unless the unknown option is undefined and no condition. Only writes take `headers`. For them, `writeNames` adds a hint to
+  // the error: the call that takes the option, or its likely spelling.
   checkOptionName(options, name, 'headers' in table ? writeNames(known) : { known }, method)
 }
 

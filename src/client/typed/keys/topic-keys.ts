@@ -112,7 +112,11 @@ export class TopicKeys {
     }
   }
 
-  /** For a `sendAll` call whose records have ids. */
+  /**
+   * For a `sendAll` call whose records have ids. The caller passes each record to `add`, and then calls `send`: once for a list, and once
+   * for each `part` of an async iterable. Each record is an item of its own. The `BulkDelivery` submits the items as fast as the
+   * `ItemWindow`, a limit on those in flight, takes them, and collects their receipts.
+   */
   bulk(options: GetOptions & DelayOptions): Bulk<Receipt[]> {
     const { context, tracing, keys } = this.client
     checkOptions(SEND_ALL_WITH_ID_OPTIONS, options, 'sendAll')

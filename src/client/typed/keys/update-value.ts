@@ -91,6 +91,7 @@ function* checkResult(
     const reading = yield format.parse(stored)
     current = reading.issues ? undefined : reading.value
     if (differences(format.parse(stored), current).some(({ before }) => before !== undefined)) {
+      // Both lists have fields that the schema hides. Its output is the same without the `needless` ones, and may depend on the others.
       const { needless, required } = yield* findHiddenFields(format, stored)
       // A field that the schema computes is visible, although its stored copy is never read.
       const hidden = [...needless.filter((path) => valueAt(current, path) === undefined), ...required]
@@ -102,6 +103,7 @@ function* checkResult(
     }
   }
   for (const input of inputsOf(result)) {
+    // `readStored` serializes and parses a value, and then runs the schema on it, so it gives what readers would get.
     const reading = yield* readStored(format, input)
     if (reading.issues) continue
     const changed = differences(result, reading.value).filter(
@@ -179,6 +181,7 @@ function* findOverwritten<Encoded>(
     )
     .filter((one) => one.after !== undefined && !isRespelled(one.before, one.after) && isPassedOn(one))
   const paths: Path[] = []
+  // `fieldsOf` joins the same field of all array items into one. `findEffects` tries other values in it, and is empty if none is valid.
   for (const field of fieldsOf(suspects.map(({ path, before }) => ({ path, value: before })))) {
     const upgraded = field.map(({ path }) => ({ path, value: valueAt(current, path) }))
     // The tag of an old version, which the schema upgrades, holds no data: it accepts neither the new tag nor another value.

@@ -60,6 +60,7 @@ class BatchCall {
     this.#worker = worker
     this.#handler = handler
     this.#context = context
+    // `batch` has the partition's waiting records, and `beginCall` picks those of this call: at least one, within the size limits.
     // There is no batch if the call only reports to `onError` that the output of an exactlyOnce handler was refused.
     this.#stored = context.batch?.beginCall() ?? [first]
     // Replayed dead letters arrive through the group's retry topic, and not through the worker's own topic.
@@ -93,6 +94,7 @@ class BatchCall {
     try {
       for (; index < stored.length; index++) {
         const raw = stored[index]!
+        // The decoder skips the tombstone that marks an erased key, unless the topic's format allows tombstones.
         if (decoder.skips(raw) || this.#erased?.has(raw)) continue
         const decoded = this.#isReplay ? this.#decodeReplayed(raw) : this.#decode(raw)
         // Cheaper than `isPromiseLike`, whose many callers make it megamorphic.
@@ -120,6 +122,7 @@ class BatchCall {
     return options.retryDecodeErrors ? this.#decodeOrRetry(source) : decoder.decode(source)
   }
 
+  /** Marks a failure to decode as retriable, unless the codec threw a PermanentError. */
   #decodeOrRetry(source: ConsumerRecord): MaybeAsync<Decoded> {
     return decodeRetriably(() => this.#worker.decoder.decode(source))
   }
@@ -153,6 +156,7 @@ class BatchCall {
     const call = this.#context
     // No getter for `signal`: V8 puts a literal's accessors in the old generation, where one would keep the whole batch alive.
     const context: BatchContext = { attempt: call.attempt, signal: call.signal, isReplay: this.#isReplay }
+    // This tells the code that handles a failure of the call that decoding had succeeded.
     call.decoded = this.#records[0]
     // `collectOutput` exists only with `exactlyOnce`. It supplies the `tx` whose sends are committed with the batch's offsets.
     return call.collectOutput === undefined

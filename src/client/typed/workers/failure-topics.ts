@@ -62,7 +62,7 @@ export async function createFailureTopics(
   const { topics } = await fetchMetadata(lookup, names)
   const missing = names.filter((name) => !topics.some((one) => one.name === name && one.error === null))
   if (missing.length === 0) return
-  // A misspelled source must not leave topics behind.
+  // A misspelled source must not leave topics behind, so this throws if the source does not exist.
   if (!waitForTopics) await fetchTopic(lookup, source)
   const creation = startCall(context, { signal }, call)
   const create = async (name: string): Promise<void> => {
@@ -83,7 +83,7 @@ export async function createFailureTopics(
     }
   }
   await creation.run(async () => {
-    // Whether a refusal is definite depends on the other topic too.
+    // An error is `definite` if the call certainly changed nothing. `run` can tell that only once both creations have ended.
     for (const result of await Promise.allSettled(missing.map(create)))
       if (result.status === 'rejected') throw result.reason
   })

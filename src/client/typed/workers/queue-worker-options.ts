@@ -3,7 +3,8 @@
 //
 // For an option of the policy, `undefined` and `null` differ. An option that is *left out* keeps the value that the queue has, and `null`
 // returns it to the default. Both resolve to null here, so `leftOut` lists the former. Only for `orderByKey`, `globalConcurrency` and
-// `rateLimit` does `null` keep the value too, and `false` turns them off, which is sent as 0 for a limit.
+// `rateLimit` does `null` keep the value too, and `false` turns them off, which is sent as 0 for a limit. `deadLetter` takes no `null`: its
+// default is `true`.
 import { isDate } from '../../../base/type-checks.ts'
 import type { Duration } from '../../../base/units.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -260,6 +261,7 @@ export function resolveQueueWorkerOptions(
   const hasNoPolicy = WITHOUT_POLICY in given
   const toSources = (stored: ReadonlyMap<string, StoredTopic>): readonly QueueSource[] =>
     topics.map((topic) => {
+      // The worker's option comes first, then what the queue has stored for the topic, and then the default.
       const deadLetter = !hasNoPolicy && (given.deadLetter ?? storedDeadLetter(stored.get(topic)) ?? true)
       return { topic, failureTopics: resolveFailureTopics('work', topic, group, deadLetter) }
     })
@@ -270,6 +272,7 @@ export function resolveQueueWorkerOptions(
     const sources = toSources(stored)
     // An empty name means that failed jobs are discarded.
     const deadLetterTopic = sources[0]?.failureTopics?.deadLetter ?? ''
+    // A coordinator of 0.6.0 ignores `leftOut`, so those options are also sent with the values that the queue has.
     const requested = withEffectiveValues({ ...stated, deadLetterTopic }, leftOut, stored.get(topics[0]!))
     return {
       sources,

@@ -150,6 +150,9 @@ export function startQueueWorker(
     requireHandler(handler, 'work'),
     resultWriter,
   )
+  // The consumer runs `prepare` before it joins. `stored` has the topics that the queue reads already, with their policies. `plan` merges
+  // those with the worker's options into the `terms`, the subscriptions and options that the worker joins with. Its `sources` are the
+  // worker's topics. Their `failureTopics` are the dead-letter topic, and the retry topic to which a replay copies the dead letters.
   // `prepare` runs again after a forced recovery, and must then create the same topics that the worker has joined with.
   let stored: ReadonlyMap<string, StoredTopic> | undefined
   const prepare = async (signal: AbortSignal): Promise<QueueTerms> => {

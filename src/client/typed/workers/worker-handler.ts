@@ -121,7 +121,7 @@ function withDecodeErrorCallback(
   if (onDecodeError === null) return deliver
   return (source, raw, context: WorkerHandlerContext) => {
     const skip = (thrown: unknown): unknown => {
-      // A handler can throw DECODE_FAILED too, as when it reads another topic.
+      // A handler can throw DECODE_FAILED too, as when it reads another topic. `call` sets `context.decoded` before the handler runs.
       if (
         context.decoded !== undefined ||
         !(thrown instanceof VltavaError) ||
@@ -174,7 +174,9 @@ export function createDeliver(
   }
 
   const decodeAndCall: Deliver = (source, raw, context) => {
+    // The marker of an erased key is a tombstone, which is skipped unless the topic is declared with `tombstones`.
     if (decoder.skips(source)) return undefined
+    // `decodeInto` builds a HandlerRecord from the decoded parts, and returns a promise only if a codec is asynchronous.
     const decoded = retryDecodeErrors
       ? decodeOrRetry(source, context)
       : decoder.decodeInto(source, HandlerRecord, context)
@@ -293,6 +295,10 @@ export function originalRecord(raw: ConsumerRecord, workerTopic: string): Consum
   }
 }
 
+/**
+ * What the consumer does after this failure, for `onError`. A batch that gets no more retries is split into smaller ones, so only a record
+ * that has failed alone is given up. `failureTopics` is null without a dead-letter topic.
+ */
 function actionAfter(
   thrown: unknown,
   { attempt, signal, batch, isFinal = false }: WorkerHandlerContext,

@@ -297,6 +297,9 @@ function translateWorkerOptions(
       topicsFromBeginning: retryTopics,
       isWorker: true,
       exactlyOnce,
+      // To erase a key is to remove its records on request. The consumer calls this before it writes a dead letter, which must not copy
+      // such a record. A record also counts as erased if that can no longer be ruled out, because an erasure marker (the record that
+      // requests the removal) or the topic has been deleted since.
       isErased: async (context, record, id) =>
         (await isErased(context, topic, record)) || mayHaveLostMarker(context, record, id),
     },
