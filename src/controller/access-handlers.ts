@@ -34,6 +34,8 @@ const BROKERS_APPLY_WAIT_MS = 2_000
 
 export function addAccessHandlers(handle: HandleWithVoter): void {
   const pages = new Paginator()
+  // Kafka's tools set a password with one request for each SCRAM mechanism. A new credential normally ends that of the other mechanism, so
+  // this remembers the first request, whose credential the second must keep.
   const recent = new RecentCredentials()
   handle(describeUsers, async (voter, { body }) => {
     const { entries, next } = pages.page((await readImage(voter, body.timeoutMs)).users, body.after)
@@ -67,6 +69,10 @@ export function addAccessHandlers(handle: HandleWithVoter): void {
   )
 }
 
+/**
+ * Reads the metadata through a command without records. `controller.run` passes a command the image with all changes proposed so far, and
+ * resolves to its `response` once those are committed.
+ */
 function readImage({ controller }: Voter, timeoutMs: number): Promise<AccessImage> {
   return controller.run(({ image }) => ({ records: [], response: image }), timeoutMs)
 }

@@ -3,6 +3,9 @@
 //
 // Clients repeat a request after NOT_CONTROLLER. So a change that must not happen twice uses `runNonIdempotent` instead of `run`, which
 // reports an unknown outcome as a timeout. A command is synchronous, so the disks that it needs to know are measured before it.
+//
+// Each handler gets the `Voter`, which holds the parts of this member of the controller quorum. Its `replicaAdjuster` starts reassignments
+// that bring topics to their replication factor. Its `replicaRemovals` checks that a reassignment removes no last intact copy of a log.
 import type { Clock } from '../base/clock.ts'
 import { RateLimitedLog } from '../base/log.ts'
 import { type ClusterImage, partitionsOf } from '../core/metadata/cluster-image.ts'

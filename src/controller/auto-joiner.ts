@@ -29,6 +29,10 @@ import type { QuorumContext } from './controller.ts'
  */
 const LOST_DIRECTORY_ELECTION_TIMEOUTS = 3
 
+/**
+ * A directory `isNewcomer` if it joined as a learner under a release with auto-join. An older one may lack its vote because an operator
+ * removed it before the metadata recorded such removals.
+ */
 type Sender = Omit<ObservedController, 'isCaughtUp'>
 
 export class AutoJoiner {

@@ -3,6 +3,9 @@
 // another (SEC-33).
 //
 // `unlessInConflict` refuses a broker that has applied metadata which this controller's log lacks, as after a start on an old disk.
+//
+// A `Voter` is this node's running member of the quorum. Each `decide…` function returns metadata records and a response. `controller.run`
+// calls it with metadata that includes all earlier proposals, proposes its records, and resolves to its response once they are committed.
 
 import {
   type AlterPartitionResult,

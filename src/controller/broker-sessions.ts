@@ -51,6 +51,7 @@ interface BrokerConnectionActivity {
 /** The sessions of all brokers, and what their heartbeats report, for one term of the active controller. */
 export class BrokerSessions {
   readonly health = new BrokerHealth()
+  /** Uses `health` to find leaders that cannot commit, and hands their partitions over. */
   readonly leaderHandover = new LeaderHandover(this.health)
   readonly standbyReports: StandbyReports
   readonly #options: BrokerSessionsOptions
@@ -267,6 +268,7 @@ export class BrokerSessions {
   #scheduleExpiryCheck(): void {
     this.#expiryCheckTimer?.cancel()
     this.#expiryCheckTimer = null
+    // `#time` counts at most a second between two ticks, and takes the rest for a pause. So the timer also fires just to tick it.
     this.#time.tick()
     const dueAtMs = this.#liveness.nextExpiryAtMs()
     if (dueAtMs === null || this.#stopped) return

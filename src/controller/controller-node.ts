@@ -5,6 +5,10 @@
 //
 // A voter takes part in Raft's elections and commits, and a learner follows the log without a vote. The `Voter` class runs either. The
 // formation is the cluster id with the initial voters, and `ClusterFormation` loads it, copies it from another controller, or founds it.
+//
+// An *image* is the cluster's metadata as of one offset of the Raft log. The `lineageGuard` compares summaries of the controllers' logs, to
+// notice one that was started on an old copy of its disk. `brokerConflicts` refuses brokers that have applied metadata which this log
+// lacks.
 import { assert } from '../base/assert.ts'
 import { deferred } from '../base/async/promises.ts'
 import type { TaskScope } from '../base/async/task-scope.ts'
@@ -88,6 +92,7 @@ export class ControllerNode {
     return this.#formation.membership?.voterDirectoryId ?? this.#context.directory.directoryId
   }
 
+  /** Whether this node has its vote in the quorum, and if that is pending, why. */
   get ownVote(): OwnVote {
     if (this.#voter !== null) return this.#voter.ownVote
     const reason =
@@ -104,6 +109,7 @@ export class ControllerNode {
 
   get problems(): readonly NodeFinding[] {
     if (this.#voter === null) return []
+    // Only the active controller has `sessions`, by which it tracks which brokers are alive.
     const { sessions } = this.#voter.controller
     return [
       ...this.#voter.lineageGuard.problems,
@@ -209,10 +215,12 @@ export class ControllerNode {
       const store = new RaftLogStore(context, directory, this.#hardStateFile, segmentBytes)
       const storedLog = await store.open()
       await this.#beforeJoiningQuorum?.(storedLog)
+      // The checkpoint is the last entry that this node has applied. After a restart, it shows whether the quorum has lost metadata.
       const checkpoint = new MetadataCheckpoint(context, path)
       await checkpoint.load()
       if (this.#stopped) return
       const initialVoters = formation.voters.map(({ nodeId }) => nodeId)
+      // A newcomer joined as a learner, and has had no vote that the metadata does not record. So it may be given one automatically.
       const own = { tasks: this.tasks.child(), directoryId: this.voterDirectoryId, isNewcomer }
       const voter = new Voter({ ...context, ...own, formation, initialVoters }, store, storedLog, checkpoint)
       voter.controller.onImage(restrictDirectoryIfUsersExist(context, path))

@@ -115,6 +115,8 @@ export class ClusterFormation {
   /** Retries until this node has copied or founded a formation. Resolves to null after `stop`. */
   async run(): Promise<QuorumMembership | null> {
     const { clock, random, callers } = this.#context
+    // Callers are awaited only if an existing cluster could be dialing this node. That requires a shared cluster secret, and an address
+    // that outlasts a restart.
     const earliestFoundingMs = clock.monotonicMs() + (callers?.areAwaited === true ? CALLER_WAIT_MS : 0)
     for (let attempt = 1; !this.#retryBackoffSleeper.isStopped; attempt++) {
       const membership = await this.#tryJoinOrFound(earliestFoundingMs)
@@ -223,6 +225,7 @@ export class ClusterFormation {
       return outside
     }
     this.#warnNotVoter(reason, JOINS_BY_ITSELF)
+    // Drop the checkpoints of the lost log, so that an empty one can be opened in its place.
     await directory.forgetMetadataLog()
     const voterDirectoryId = randomId(this.#context.random)
     return await this.#persist({

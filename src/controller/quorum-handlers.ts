@@ -77,6 +77,8 @@ export function receiveRaftMessage(voter: Voter, { body, connection }: Call<type
   // The guard drops the messages of a leader whose log has another history than this node's.
   if (lineageGuard.onMessage(message, incarnationId, body.summary) === 'drop') return null
   driver.step({ ...message, directoryId })
+  // The auto-joiner notes when each controller was last heard from. On the active controller, it may then make the sender a voter without
+  // an operator, if the sender's data directory is new to the quorum (`isNewcomer`).
   autoJoiner.onMessage({ nodeId: sender, directoryId, url, isNewcomer })
   return null
 }
@@ -145,6 +147,7 @@ async function changeVoters(voter: Voter, kind: 'add' | 'remove', request: Reque
   controller.requireActive()
   const decide = kind === 'add' ? decideAddVoter : decideRemoveVoter
   const body = await controller.runNonIdempotent(
+    // `observe` lists the controllers that follow the log, and tells which of them are caught up or have long been silent.
     (context) => decide(context, request, autoJoiner.observe()),
     timeoutMs,
   )

@@ -114,6 +114,9 @@ export class RaftDriver {
     return this.#node.leaderReady
   }
 
+  /**
+   * Whether this node has a leader, and has applied an entry of the current term and all that was committed when its first append arrived.
+   */
   get isCaughtUp(): boolean {
     return this.#node.isCaughtUp
   }
@@ -150,10 +153,12 @@ export class RaftDriver {
     this.#runAndFlush(() => this.#node.onPeerDisconnected(peer, this.#nowMs()))
   }
 
+  /** A leader forgets what the peer has acknowledged, because the peer may have come back on an old copy of its disk. */
   onPeerRestarted(peer: number): void {
     this.#runAndFlush(() => this.#node.onPeerRestarted(peer, this.#nowMs()))
   }
 
+  /** Shortens the election timer of a voter that knows no leader. Call it when an election may have become possible. */
   campaignSoon(): void {
     this.#runAndFlush(() => this.#node.campaignSoon(this.#nowMs()))
   }

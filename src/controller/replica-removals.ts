@@ -54,7 +54,7 @@ interface Removal {
   reason?: string
 }
 
-/** One attempt at the check, with the metadata from its start. */
+/** One attempt at the check, with the metadata from its start. On a broker, requests with the same `checkId` wait for the same work. */
 interface Check {
   readonly image: ClusterImage
   readonly request: TopicPartition & { readonly checkId: number }
@@ -168,6 +168,7 @@ export class ReplicaRemovals {
     const partition = partitionOf(image, target)
     if (partition === null || !awaitsRemovalCheck(image, partition)) return null
     const check = { image, request: { ...target, checkId: random.u32() } }
+    // All replicas of the target, with the new ones first.
     const kept = [...new Set([...addingReplicas(partition), ...partition.reassignment!.target])]
     const reasons: string[] = []
     // One kept replica that passes is enough, because the other kept replicas can be repaired from it.
@@ -191,6 +192,7 @@ export class ReplicaRemovals {
     const kept: KeptLog = await this.#poll(keptId, check, (connection) =>
       connection.request(verifyReplica, { ...request, readsRecords }, REQUEST_TIMEOUT),
     )
+    // The range has a manifest if a part of the log is in the object store.
     if (kept.damaged.length === 0 && !partition.remoteLog?.range.manifest) return null
     for (const brokerId of removingReplicas(partition)) {
       const found = isBrokerUnfenced(image.brokers.get(brokerId))
@@ -205,7 +207,10 @@ export class ReplicaRemovals {
     return null
   }
 
-  /** Repeats a request until the broker has its result. */
+  /**
+   * Repeats a request until the broker has its result. It throws if the broker has no connection, if the reassignment has changed, or if
+   * one of its target brokers has restarted, which may then have another disk.
+   */
   async #poll<Result>(
     brokerId: NodeId,
     { image, request }: Check,

@@ -68,7 +68,12 @@ type RunCommand = <Response>(
 interface Owner {
   /** The committed metadata. */
   readonly image: ClusterImage
+  /** Calls `decide` with the current metadata, and resolves to its response once its records are committed. */
   readonly run: RunCommand
+  /**
+   * Like `run`, but if the controller loses its leadership after proposing the records, the error tells clients that the outcome is
+   * unknown, instead of inviting a retry.
+   */
   readonly runNonIdempotent: RunCommand
 }
 
@@ -206,6 +211,10 @@ export class UncleanElections {
     return Math.min(RECHECK_MAX_MS, Math.max(RECHECK_MS, Math.ceil((nowMs - latestWaitStartMs) / 10)))
   }
 
+  /**
+   * The input of `waitsFor`. A replica that is down is awaited for `downWaitMs`. One that is starting or silent is awaited for that time
+   * too, but at least for RUNNING_REPLICA_WAIT_MS. `recoverPartition` returns null while the partition must wait.
+   */
   #waitOf(target: TopicAndPartitionImage): RecoveryWait {
     const { clock, settings } = this.#context
     const waitedMs = clock.monotonicMs() - this.#recoverableSinceMs.get(waitKey(target))!
