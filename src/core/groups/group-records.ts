@@ -63,7 +63,7 @@ export interface CommittedOffset {
   readonly leaderEpoch: LeaderEpoch
   /**
    * The partition's leader epoch at the time of the commit, which the coordinator adds if the client's `leaderEpoch` cannot be used to
-   * detect lost records. Clients never see it (`judgeOffset`).
+   * detect lost records. Clients never see it. If a later epoch begins before the offset, the log has lost records, and the group rewinds.
    */
   readonly storedInEpoch?: LeaderEpoch | undefined
   readonly committedAtMs: number
@@ -128,6 +128,7 @@ export interface ClassicGeneration {
 }
 
 export interface ShareMemberMetadata {
+  /** Whether the member is one of Vltava's own (native) clients or one of Kafka's. */
   readonly protocol: QueueProtocol
   readonly clientId: string
   readonly host: string
@@ -145,9 +146,9 @@ interface StartRule {
   readonly partitionCount: number
   readonly start: QueueStart
   /**
-   * How many forced recoveries the cluster had been through when the group subscribed; absent for 0. A later forced recovery can lose the
-   * start offset that was stored for a partition. The partition then chooses its start again, and must not skip the records that were
-   * written since that recovery.
+   * How many forced recoveries the cluster had been through when the group subscribed; absent for 0. A forced recovery rebuilds the cluster
+   * from one surviving node. A later one can lose the start offset that was stored for a partition. The partition then chooses its start
+   * again, and must not skip the records that were written since that recovery.
    */
   readonly recoveryCount?: number | undefined
 }
@@ -175,6 +176,7 @@ export interface StoredPermits {
   readonly bucketEmptyAtMs: number
 }
 
+/** A share partition is the progress of one queue in one partition. The partition's leader loads it, and writes its changes back. */
 export interface StoredSharePartition {
   /** Rises with each load by a leader and with each reset. The coordinator refuses writes with another state epoch. */
   readonly stateEpoch: number
@@ -183,6 +185,7 @@ export interface StoredSharePartition {
   readonly loadSequence: number
   /** The sequence number of the last write in this state epoch; -1 before the first write. */
   readonly writeSequence: number
+  /** The offsets that the queue has reached, and a snapshot of its unfinished records. */
   readonly state: ShareState | null
   /** Absent in a group without limits. */
   readonly permits?: StoredPermits | undefined

@@ -32,6 +32,7 @@ const GRANTS_PER_BURST = 8
 const RESERVE_FRACTION = 0.25
 /** A new coordinator assumes that its wall clock is this far ahead of its predecessor's. */
 const CLOCK_SKEW_MS = 1_000
+/** Added to a number of tokens, so that a floating-point result just below a whole number counts as that number. */
 const ROUNDING_ERROR = 1e-4
 const UNLIMITED = Number.POSITIVE_INFINITY
 
@@ -110,6 +111,7 @@ export class PermitPool {
       isSlow = false,
     } = report
     let tokens = rateLimit === undefined ? UNLIMITED : this.#tokensAt(nowMs, rateLimit)
+    // `permitExpiryMs` is a third longer than the time after which a leader without a confirmed report gives up its locks and permits.
     for (const [other, each] of this.#accounts)
       if (other !== key && nowMs - each.reportedAtMs >= permitExpiryMs(each)) this.#accounts.delete(other)
     const before = this.#accounts.get(key) ?? newAccount(nowMs)
@@ -173,6 +175,7 @@ export class PermitPool {
   }
 
   #tokensAt(nowMs: number, rateLimit: QueueRateLimit): number {
+    // The limit is `max` jobs in `perMs`. The size of the bucket is the limit's `burst`, by default what the rate allows in 250 ms.
     let space = burstOf(rateLimit)
     for (const { unusedCount } of this.#accounts.values()) space -= unusedCount
     return Math.max(0, Math.min(space, ((nowMs - this.#emptyAtMs) * rateLimit.max) / rateLimit.perMs))

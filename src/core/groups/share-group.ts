@@ -6,6 +6,9 @@
 //
 // A topic's *policy* is the settings in effect for it, from the workers' options and the group's configs. A *retry topic* is the topic
 // through which replayed dead letters reach only this group.
+//
+// A topic's *start rule* is set by its first subscription, and says where partitions without a state begin. In a *forced recovery*, an
+// operator restarts a cluster that has lost its quorum from one node. `recoveryCount` counts those; a start rule has the count of its time.
 import { operand } from '../../base/display.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey, type TopicId, type TopicName, type TopicPartition } from '../../model/ids.ts'
@@ -208,6 +211,7 @@ export class ShareGroup {
   ): LoadedShareState {
     const { state: initialState, start, startsByRecovery, policy } = this.read(request, config, ctx)
     const { stateEpoch, state } = this.states.load({ ...request, initialState }, newStateEpoch, ctx)
+    // The state is stored now, so delete the progress that an earlier group of this name had left for the partition.
     this.#retryProgress.put(request, null, ctx)
     return { stateEpoch, state, start, startsByRecovery, policy }
   }

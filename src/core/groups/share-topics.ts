@@ -1,6 +1,9 @@
 // The topics of a share group: their options, where they begin, and which dead-letter topics they may have. A group must not read its own
 // dead-letter topic, because failed records would circle forever (Q-23).
 //
+// A share group is also called a *queue*. Its *options* are what Vltava's own (native) workers state, and are stored with each topic. Its
+// *config* is set on the group, and fills in the options that are null. The *limits* are the two options for concurrency and rate.
+//
 // A refused change has no effect, because the `TopicChanges` are first computed, and `validateAndApply` checks all before it applies any.
 //
 // `findPolicyConflicts`, at the end, finds the workers that have asked for other options than those in effect.
@@ -86,6 +89,7 @@ export class ShareTopics {
   /** The queue's concurrency and rate limits as workers have set them, of which every topic has a copy; null without topics. */
   get limits(): QueueLimits | null {
     const [first] = this.#topics.values()
+    // `overrideLimits` returns only the limits, each from its second argument or else its first. A limit of 0 removes it.
     return first === undefined ? null : overrideLimits(first.options, {})
   }
 
@@ -160,12 +164,14 @@ export class ShareTopics {
           changes.set(name, null)
     }
     const addedCount = [...changes.keys()].filter((name) => !this.#topics.has(name)).length
+    // These throw if the group would have too many topics or partitions, or if the coordinator lacks the memory for the new topics.
     if (addedCount > 0) checkSubscription(this.#groupId, new Set(after.keys()), ctx.catalog)
     requireMemory(this.#groupId, addedCount * HEAP_BYTES_PER_SHARE_TOPIC, ctx)
     for (const [name, value] of changes) if (value !== null) this.#validateDeadLetters(name, after, caller)
     this.apply(changes, ctx)
   }
 
+  /** Applies the changes unchecked, and adds them to the `records` that the coordinator will write. */
   apply(changes: TopicChanges, { records }: CoordinatorContext): void {
     for (const [topic, value] of changes) {
       setOrDelete(this.#topics, topic, value)

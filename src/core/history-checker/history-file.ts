@@ -1,6 +1,9 @@
 // The file format of a history, the list of what test clients did and observed: JSON Lines with a header, then one event per line. Events
 // can be appended as they happen, and a truncated file stays readable. Unknown fields are rejected, because a misspelt one would silently
 // weaken a check.
+//
+// The model is that of Jepsen's Kafka workload. A *process* is one client, and a *key* is a topic partition. An `invoke` event begins an
+// operation, whose kind is `f`. At most one event completes it: `ok` if it took effect, `fail` if it did not, and `info` if it may have.
 import { assert } from '../../base/assert.ts'
 import { parseBoundedJson } from '../../model/bounded-json.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -202,7 +205,10 @@ type JsonObject = Readonly<Record<string, unknown>>
 const EVENT_TYPES: readonly HistoryEventType[] = ['invoke', 'ok', 'fail', 'info']
 const EVENT_FIELDS = ['index', 'timeMs', 'process', 'type', 'operation', 'error'] as const
 
-/** The allowed fields of each operation type, besides the type tag `f`. */
+/**
+ * The allowed fields of each operation type, besides the type tag `f`. `rebalanced` lists the partitions that the process gained or lost
+ * during the operation. With `crash`, a process discards its client and its read positions. `final-phase` says that all faults are healed.
+ */
 const OPERATION_FIELDS: Readonly<Record<HistoryOperation['f'], readonly string[]>> = {
   send: ['steps', 'rebalanced'],
   poll: ['steps', 'rebalanced'],

@@ -76,6 +76,7 @@ export function indexHistory(events: readonly HistoryEvent[]): HistoryIndex {
     const indexed = builder.add(event, completions.get(event.index) ?? null)
     operations.push(indexed)
     byInvocation.set(event.index, indexed)
+    // `f` is the kind of the operation, as in Jepsen.
     if (event.operation.f === 'final-phase') finalReadsStartEvent ??= event
   }
   builder.reconstructLogs(operations)
@@ -108,6 +109,7 @@ class IndexBuilder {
     const { operation, type } = completionEvent ?? invocationEvent
     const reads: PartitionReads[] = []
     const writes: PartitionWrite[] = []
+    // A step is `['send', partition, value, offset?]` or `['poll', recordsByPartition?]`. A polled record is `[offset, value]`.
     for (const step of 'steps' in operation ? operation.steps : []) {
       if (step[0] === 'send')
         writes.push({ log: this.#partitionLog(step[1]), value: step[2], offset: step[3] ?? null })

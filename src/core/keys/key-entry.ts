@@ -6,6 +6,9 @@
 //   4, 5  the record's extent in its batch and its checksum, or 0
 //
 // So comparing the first four words orders entries by hash, and then by offset.
+//
+// An *id* is what a client gives an append, so that a repetition is recognized. An *erasure marker* is a tombstone that erases all earlier
+// records of its key.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { HEADER_BYTES, readVarint } from '../../formats/record/batch-format.ts'
 import type { Offset } from '../../model/ids.ts'

@@ -1,5 +1,9 @@
 // The tail of a key index: its newest entries, which are in memory and not yet in a run (a sorted file). An entry says at which offset the
 // hash of a key or an id occurs in the log. The entries are in offset order, with a chained hash table over them.
+//
+// An entry is ENTRY_WORDS 32-bit words. Word 0 is the `high` part of its hash, by whose top bits the sort distributes the entries. Word 1
+// is the `low` part, which chooses the bucket of the hash table. The other words hold the rest of the hash, the offset and the record's
+// details.
 import type { Offset } from '../../model/ids.ts'
 import type { OffsetRange } from '../../model/object-storage/offset-ranges.ts'
 import {

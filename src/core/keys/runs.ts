@@ -4,6 +4,9 @@
 // A run consists of 4 KiB blocks in the machine's byte order: a header block, and then blocks of 170 entries. The last word of a block is
 // its CRC-32C, seeded with the run's id and the block's number, so that a block in the wrong place fails the check too. The header has
 // fences: samples of the sorted hashes, which tell a search where to begin. A release that cannot read a run builds it again from the log.
+//
+// A key index finds the records of a key in one partition's log. An *entry* stands for one record, in six 32-bit words: the hash of the key
+// or id, the offset, and where the record lies in its batch. Its first two words are the `high` and the `low` of the hash.
 import { countWhile } from '../../base/collections.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'

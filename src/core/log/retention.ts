@@ -24,6 +24,9 @@ export interface RetentionLimits {
 export interface RetentionClockReading {
   readonly wallMs: number
   readonly monotonicMs: number
+  /**
+   * Whether the broker trusts its wall clock, after comparing it with the controllers' clocks, its monotonic clock and its newest records.
+   */
   readonly isTrusted: boolean
 }
 
@@ -233,6 +236,7 @@ interface SegmentSizeSettings {
   readonly segmentBytes: number
   readonly cleanupDeletes: boolean
   readonly retentionBytes: number | null
+  /** `retention.wait.for.queues`: retention stops at the first record that a queue (share group) of the topic has not finished. */
   readonly retentionWaitsForQueues: boolean
 }
 

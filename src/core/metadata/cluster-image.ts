@@ -1,5 +1,8 @@
 // The immutable cluster metadata, like Kafka's MetadataImage, and the questions that many modules ask of it. Only the active controller's
 // image includes uncommitted records.
+//
+// A *forced recovery* rebuilds a cluster that has lost its controller quorum from one surviving node (ADR 68). A *move* hands the whole
+// cluster over to other nodes, usually standbys in another region (ADR 116).
 
 import type { Acl } from '../../model/acls.ts'
 import type { AdvertisedListeners } from '../../model/broker-addresses.ts'
@@ -52,6 +55,7 @@ export interface VoteChange {
 export interface BrokerImage {
   readonly brokerId: NodeId
   readonly brokerEpoch: BrokerEpoch
+  /** Identifies one run of the broker's process. */
   readonly incarnationId: IncarnationId
   readonly directoryId: DirectoryId
   readonly url: string

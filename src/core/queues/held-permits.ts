@@ -8,6 +8,9 @@
 // - It gives back permits that stay unused. Without a confirmed report, its locks and permits expire.
 //
 // A last attempt is the final delivery of a record that may have crashed its worker. A worker runs it alone.
+//
+// A *queue* is a share group, and a *job* is one of its records. A job is *locked* from its delivery until its worker acknowledges it, or
+// the lock ends. *Writes* store the share partition's state at the coordinator.
 import {
   type PermitGrant,
   type PermitReport,
@@ -91,6 +94,7 @@ export class HeldPermits {
     if (this.#wantsFromMs === NEVER) this.#wantsFromMs = 0
   }
 
+  /** Makes a report due at once, which asks for spare permits. Call when a fetch has skipped this partition for lack of permits. */
   requestSpares(): void {
     this.#wantsSpares = true
   }
@@ -156,6 +160,7 @@ export class HeldPermits {
       // The first report counts every permit as used, because an earlier leader may have used all of its permits.
       usedCount: this.#lastConfirmed === null ? Number.MAX_SAFE_INTEGER : this.#usedCount,
       wantedCount,
+      // Spares are requested for all ready records that neither a held nor a wanted permit covers.
       spareCount: isActive ? readyCount - this.#count - wantedCount : 0,
       isSlow: this.#isSlow,
     }

@@ -1,5 +1,8 @@
 // Computes how far the queues of a topic have finished one partition, from their stored states. Retention that waits for queues may delete
 // only the records below that. The caller can also ask about single offsets, to learn whether any queue may still deliver them.
+//
+// A *queue* is a share group, and its *jobs* are records. The question about single offsets serves jobs whose id is unique until they are
+// finished: a new job may take the id once every queue has finished the old one.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { ShareState } from '../../model/queues/share-state.ts'
@@ -42,6 +45,7 @@ export function progressIn(
 function load(state: ShareState | null, log: LogShape, cpu: SnapshotContext['cpu']): SharePartitionState {
   if (state === null) return NOT_STARTED
   try {
+    // After an unclean election, the log may have other records at finished offsets. `withinLog` ends the state where the logs diverge.
     return withinLog(decodeShareState(state, { cpu, nowMs: 0, wallMs: 0 }), log)
   } catch (error) {
     if (error instanceof VltavaError) return NOT_STARTED

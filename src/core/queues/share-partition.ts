@@ -9,6 +9,11 @@
 // The broker stores snapshots of this state at the group's coordinator. The state runs ahead of what is stored, and is never rolled back.
 // An acknowledgement is confirmed once a snapshot of its `revision` or a later one is stored. Deliveries are stored only with
 // `persistsDeliveries`, which counts an attempt even if the job crashes the broker's own process (ADR 104).
+//
+// The transitions come from deliveries.ts. `returned` makes records available at once and `postponed` after a delay, and neither counts the
+// attempt. `released` makes them available after a backoff and `abandoned` at once; at the delivery count limit, both lead to `failed`.
+// `failed` makes them archiving, or finishes them if the group has no dead-letter topic. `newRecords(offset)` is the endless range of
+// undelivered records from that offset on.
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -182,6 +187,7 @@ export class SharePartition {
   set policy(policy: QueuePolicy) {
     this.#policy = policy
     this.#order = policy.ordersByKey ? (this.#order ?? new KeyOrder()) : null
+    // The key order follows the changes of the ranges, to learn when a record becomes available or is finished.
     this.#ranges.observer = this.#order
   }
 
@@ -512,6 +518,7 @@ export class SharePartition {
     if (logStartOffset <= this.#startOffset) return
     this.#logStartOffset = logStartOffset
     let lostCount = Math.max(0, logStartOffset - this.#endOffset)
+    // The keys of the lost records are unknown, so later records wait until the loss is stored, as in `#scanKeys`.
     if (lostCount > 0) this.#order?.holdUnscanned()
     this.#endOffset = Math.max(this.#endOffset, logStartOffset)
     this.#ranges.update(0, logStartOffset - 1, (range) => {

@@ -4,6 +4,9 @@
 // jobs. `SnapshotPatcher` may send only the difference from the last snapshot, and `withinLog` fits a loaded one to a new leader's log.
 //
 // Locks are not stored: a record that a member has acquired is written as it was before its delivery, or as finished if it was cancelled.
+//
+// A share partition is the state of one share group (a *queue*) in one partition, and a *job* is one of its records. A record below
+// `endOffset` that is in no range is finished.
 import { assert } from '../../base/assert.ts'
 import { createPatch } from '../../base/byte-patch.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
@@ -88,6 +91,7 @@ export function encodeShareState(
     nextOffset = range.lastOffset + 1
     counts[state] += lengthOf(range)
     if (state === 'backoff') writer.integer(Math.max(0, Math.ceil(range.dueMs - nowMs)))
+    // Only an archiving range has a reason, so the decoder knows from the state whether the two texts follow.
     if (reason === null) continue
     for (const text of reasonBytes < REASONS_MAX_BYTES ? [reason.error, reason.cause] : [null, null]) {
       const bytes = text === null ? null : cpu.encodeUtf8(text)

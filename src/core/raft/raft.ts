@@ -635,6 +635,10 @@ function addChunk(raft: RaftState, message: MessageOf<'snapshot'>): IncomingSnap
 // --- Leading ---
 // Appends are built in `RaftNode.ready`, so entries proposed between two calls are batched. The followers' responses advance the commit
 // index and confirm linearizable reads.
+//
+// Each follower has a `Progress` in one of three states. In `probe`, the leader sends one append at a time to find the last entry that
+// matches. In `replicate`, the logs match, and appends are pipelined. In `snapshot`, the follower needs compacted entries, and gets a
+// snapshot chunk by chunk. A `Progress` is `paused` while its probe or chunk awaits a response, or while its pipeline is full.
 
 export interface NotLeader {
   readonly kind: 'not-leader'

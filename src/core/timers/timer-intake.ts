@@ -3,6 +3,9 @@
 //
 // The key of a client's record is the timer id; without a key, an id is generated. Control headers name the target topic, and give a due
 // time or a schedule. A null value cancels the timer with that id, unless a header asks to publish a tombstone.
+//
+// The key of a stored record is the target's topic id and the timer id, so compaction keeps the latest record of each timer. Its value
+// packs the due time, the schedule if any, and the partition, key and value to publish. A stored null value ends the timer.
 import { toByteString } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import {

@@ -1,5 +1,8 @@
 // The life of a broker in the metadata: it registers at each start, is fenced when it seems to be down, and is decommissioned by an
 // operator, who first cordons and then unregisters it. decide-heartbeat.ts unfences a broker, and shuts it down.
+//
+// A *forced recovery* rebuilds a cluster that has lost its controller quorum from one surviving node. `changePartition` recomputes a
+// partition's leader, ISR and ELR (eligible leader replicas), and returns the record of the change, or null if there is none.
 
 import { checkHost, checkRack } from '../../../model/broker-location.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -163,6 +166,7 @@ function removeFromIsrs(
   for (const target of partitionsOf(context.image)) {
     const { partition } = target
     if (!isInIsrOrElr(partition, brokerId) || (trust === 'synced' && partition.synced)) continue
+    // A broker that only stops serving may move to the ELR. A `distrusted` one leaves that too.
     const changed = changePartition({ ...target, brokers, distrusted: [brokerId], cause })
     if (changed !== null) records.push(changed)
   }
@@ -211,6 +215,7 @@ export function fencingRecord(
     fenced: change.fenced ?? broker.fenced,
     shuttingDown: change.shuttingDown ?? broker.shuttingDown,
     cause: change.cause,
+    // null keeps the metadata version with which the broker has registered.
     metadataVersion: null,
   }
 }

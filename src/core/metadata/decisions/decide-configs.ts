@@ -6,6 +6,10 @@
 //
 // The *old default* is the retention of seven days that a topic has if its configs lack `retention.ms`, as up to release 0.6.0. Unless the
 // cluster has a default, `withDefaultRetention` stores a placeholder for "no limit" on a topic that must not get the old default.
+// The placeholder is an override of `retention.ms` that reads as -1, but that no request can store, so it is not taken for a user's choice.
+//
+// `TopicDefaults` has two layers: `all-brokers` has the dynamic settings and takes precedence, and `node` has the static ones, on which the
+// brokers' own configurations last agreed.
 import { printableLine } from '../../../base/display.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import { checkGroupId } from '../../../model/group-names.ts'

@@ -8,6 +8,10 @@
 // for an unclean one without a plan. Every unclean election picks its leader through `planUncleanElection` and `chooseLeader`, which
 // returns either a replica or an error (the one with a `code`).
 //
+// After a survey, each replica has a `state`. It has `reported` its log, found it `unreadable`, is `down`, is `starting` (running but
+// fenced), or is `silent` (active, but without a current report). Only `reported` and `silent` replicas pass `canLead`. A log is *more
+// recent* if its last leader epoch is higher, or else if it is longer; replica-logs.ts has the exception for tiered logs.
+//
 // An *observer* is a replica that never joins the ISR, and the other replicas are *synchronous*. A *standby* is a node that copies every
 // partition, but is no replica and has no vote.
 

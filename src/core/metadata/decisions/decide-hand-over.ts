@@ -3,6 +3,10 @@
 //
 // A broker whose disk is much worse than those of its peers reports itself as *sidelined*, with a fault. `faultRank` orders the faults,
 // from 0 for a good disk to the highest for a stalled one.
+//
+// `BrokerHealth` has what the brokers report in their heartbeats. A *witness* against a broker is another broker that cannot reach it. A
+// broker *takes no connections* if it runs, but two witnesses reach each other, so that the fault is its own. A follower is *cut off* from
+// its leader if it cannot reach the leader, and the leader either cannot reach it or takes no connections.
 
 import type { NodeId } from '../../../model/ids.ts'
 import { faultRank } from '../../../model/vitals.ts'
@@ -91,6 +95,7 @@ interface SuccessorCandidate {
 function leaderHandoverRecord(context: DecisionContext, handover: HandoverContext): MetadataRecord | null {
   const { partition } = handover.target
   if (partition.leader === null) return null
+  // An observer is a replica that never joins the ISR. The ELR has former ISR members that still have every committed record.
   const alive = nonObserverReplicas(partition).filter(brokerEligibility(context.image).mayLead)
   const recordFor = (trouble: Trouble | null): MetadataRecord | null =>
     trouble && electSuccessor(context, handover, { alive, trouble })
@@ -130,6 +135,7 @@ function electSuccessor(
       serves: (brokerId) => brokers.serves(brokerId) && stays(brokerId),
       mayLead: (brokerId) => brokerId === successor.brokerId,
     },
+    // Without this flag, the leader would keep its place for as long as it is in the ISR.
     handsOver: true,
     cause: causeOf(context, 'leader-handed-over', trouble.describe(successor.brokerId, others)),
   })

@@ -109,6 +109,8 @@ export function decideMoveStep(
   facts: MoveFacts,
 ): Decision<MoveStep> {
   const move = checkedMove(context, targets, facts)
+  // The plan has each partition with the `synchronous` replicas, its leader first, and the `observers` that it gets on the targets. Step 1
+  // writes that choice into the partitions, so every later step arrives at the same plan.
   const plan = placeOnTargets({ ...context, targets, internalFactors: facts.internalFactors })
   checkRoom(context, plan)
   const left = plan.filter((moved) => !isMoved(moved))
@@ -176,6 +178,8 @@ function addTargets(
  */
 function withTargetsAdded(planned: MovedPartition, formers: readonly NodeId[]): PartitionImage | null {
   const { partition } = planned
+  // `settledSynchronous` lists the synchronous replicas after any current reassignment. `combinedReplicas` appends to its first list the
+  // brokers that only the second has.
   const newSynchronous = planned.synchronous.filter((id) => !settledSynchronous(partition).includes(id))
   if (newSynchronous.length === 0 && planned.observers.every((id) => partition.replicas.includes(id)))
     return null

@@ -8,6 +8,10 @@
 // An *observer* is a replica that never joins the ISR, and the other replicas are *synchronous*. The factor counts only the latter. A
 // partition's *settled* factor is the one that it has once its move, if any, has ended. A *sidelined* broker leaves its work to others,
 // because its disk is much worse than theirs.
+//
+// A *cordoned* broker takes no new replicas. A partition's *reachable* factor counts its synchronous replicas and all other brokers that
+// may take one, also those that are down. A topic's *expected* factor is the one that was requested for it, or else the configured one,
+// which for a user's topic counts as at most 3. A partition is *only growing* during a move that adds replicas and keeps the others.
 
 import { operand } from '../../../base/display.ts'
 import { valuesWhere } from '../../../base/layered-map.ts'
@@ -308,7 +312,11 @@ class Step {
   readonly records: MetadataRecord[] = []
   readonly #context: DecisionContext
   readonly #facts: AdjustmentFacts
+  /**
+   * The number of replicas on each broker, in total and by topic. A partition that is being moved counts on its old and its new brokers.
+   */
   readonly #loads: Tally
+  /** Each broker's free disk space once the moves have copied everything. `shortage` is 0, or higher for a disk that is short of space. */
   readonly #room: DiskRoom
   readonly #topology: Topology
   readonly #usableBrokers: readonly NodeId[]

@@ -137,6 +137,7 @@ function removeRecords(
   return [
     { type: 'standbys-changed', ...remaining, removedDirectoryIds },
     { type: 'broker-unregistered', brokerId: nodeId, brokerEpoch: broker.brokerEpoch, cause },
+    // The voters stay as they are. This record keeps a controller with this node id from joining them by itself.
     { type: 'vote-changed', nodeId, change: 'removed', formerDirectoryId: null },
   ]
 }
@@ -166,6 +167,7 @@ function promoteRecords(context: DecisionContext, nodeId: NodeId): MetadataRecor
   const cause = causeOf(context, 'operator', `an operator promoted standby ${nodeId}`)
   return [
     { type: 'standbys-changed', ...standbysWithout(image, nodeId) },
+    // This gives no vote yet, but allows the node's controller to join the voters by itself.
     { type: 'vote-changed', nodeId, change: 'added', formerDirectoryId: null },
     // The drain that let the node become a standby has left it cordoned.
     { type: 'broker-cordon-changed', brokerId: nodeId, cordoned: false, cause },
@@ -182,6 +184,7 @@ function promoteRecords(context: DecisionContext, nodeId: NodeId): MetadataRecor
   ]
 }
 
+/** The standbys without these nodes. The nodes' registered directories also leave the list of those that may not register again. */
 export function standbysWithout(
   { standbys = NO_STANDBYS, brokers }: ClusterImage,
   ...nodeIds: readonly NodeId[]

@@ -11,6 +11,10 @@
 //
 // An *observer* is a replica that never joins the ISR, and becomes a *synchronous* one if it is elected. A *standby* is a node that copies
 // every partition, but is no replica and has no vote.
+//
+// The *most recent* log has the latest last leader epoch, and then the highest end offset. But a log that ends before the partition's
+// records in the object store, or contradicts them (`isBehindObjects`), loses to any other. `recordsLost(a, b)` bounds the offsets at the
+// end of log a that neither log b nor the object store has, so 0 means that b contains a.
 import { valuesWhere } from '../../../base/layered-map.ts'
 import { type LeaderEpoch, type NodeId, type Offset, partitionKey } from '../../../model/ids.ts'
 import type { LogConflict, LogReport } from '../../../model/unclean-election.ts'

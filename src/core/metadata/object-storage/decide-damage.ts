@@ -22,6 +22,7 @@ import type { MetadataRecord } from '../metadata-records.ts'
 type Report<Type extends DamageReport['type']> = Extract<DamageReport, { readonly type: Type }>
 type LogReport = Extract<DamageReport, TopicPartition>
 
+/** `hasUnaskedReplica` says that a replica was down while the leader searched for copies of the lost records, and so may have one. */
 const NO_DAMAGE: LogDamage = { damaged: [], lost: [], resumeOffset: 0, hasUnaskedReplica: false, problem: '' }
 
 export function decideDamageReport(
@@ -60,6 +61,7 @@ function logRecords(context: DecisionContext, report: LogReport): MetadataRecord
   const { topicId, partition } = report
   const remoteLog = partitionOf(context.image, report)?.remoteLog
   if (remoteLog === undefined || remoteLog.source !== null) return []
+  // `damageWithin` keeps only the offsets that the partition's objects still cover, and returns undefined if no damage is left.
   const damage = damageWithin(changedDamage(remoteLog.damage ?? NO_DAMAGE, report), remoteLog.range)
   if (JSON.stringify(damage) === JSON.stringify(remoteLog.damage)) return []
   const record: MetadataRecord = { type: 'remote-damage-changed', topicId, partition, damage: damage ?? null }

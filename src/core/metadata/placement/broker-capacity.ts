@@ -60,6 +60,8 @@ export function sharesOf(image: ClusterImage, topicNames: Iterable<string> = [])
   const topics = [...new Set(topicNames)].flatMap((name) => findTopic(image, name) ?? [])
   const count = (brokersOf: (topic: TopicImage) => readonly NodeId[]): Tally => {
     const counts = new Tally()
+    // `tally` counts how often `brokersOf` names each broker, over all topics. A `Tally` has a total for each broker, and counts by topic.
+    // `add(topic, brokerId, change)` changes both, by 1 unless `change` is given.
     for (const [brokerId, total] of tally(image.topics, brokersOf)) counts.add(null, brokerId, total)
     for (const topic of topics)
       for (const brokerId of brokersOf(topic)) {
@@ -119,6 +121,7 @@ export function checkReplicaCounts(
 /** The room of the running brokers as they report it. */
 export function reportedRoom({ image, disks }: ClusterCapacity): DiskRoom {
   const reports = new Map<NodeId, DiskReport>()
+  // The ordinary brokers are all but the standbys, which copy every partition for disaster recovery.
   for (const { brokerId, fenced } of ordinaryBrokers(image)) {
     const report = fenced ? undefined : disks?.reportOf(brokerId)
     if (report !== undefined) reports.set(brokerId, report)

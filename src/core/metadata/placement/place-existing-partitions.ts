@@ -2,6 +2,7 @@
 //
 // A move takes the whole cluster from its former nodes to the targets, which are usually in another region (ADR 116). An *observer* is a
 // replica that never joins the ISR, and the others are *synchronous*. A cordoned broker gets no new replicas.
+// `settledSynchronous` returns the synchronous replicas that a partition has once its running reassignment, if any, has ended.
 
 import { operand } from '../../../base/display.ts'
 import { VltavaError } from '../../../model/errors.ts'

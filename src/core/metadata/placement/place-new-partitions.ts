@@ -94,6 +94,7 @@ export function chooseReplicas(
  * observers. They are added to `shares`. If the brokers cannot host them all, the result exceeds a limit, which the caller must check.
  */
 export function placeNewPartitions(context: Context, wanted: NewPartitions, shares: Shares): Assignments {
+  // `shares` has two tallies, of replicas and of preferred leaders. A `Tally` counts for each broker, both by topic and in total.
   const placement = placementOf(context, wanted, shares.replicas)
   const { topic, ring, replicas, free } = placement
   let placed = placeAll(placement, evenCost(placement))
@@ -105,6 +106,7 @@ export function placeNewPartitions(context: Context, wanted: NewPartitions, shar
   }
   const { replicationFactor, first, distance, existing } = placement
   // Choose a leader for each partition, and then even out those choices. `shares` counts them anew as the final lists are built.
+  // `choose` takes the candidate that leads the least, and counts it. `evenOut` may then change the `chosen` of any result in place.
   const leaders = placed.map((all, i) => {
     const inTurn = rotated(ring, first + (existing?.count ?? 0) + i)
     const synchronous = all.slice(0, replicationFactor)

@@ -52,8 +52,11 @@ export function planRewind(image: ClusterImage, point: StandbyPoint, logs: reado
   const losses: PartitionLoss[] = []
   const rewindPartition = ({ topicId, name }: TopicImage, current: PartitionImage): PartitionImage => {
     const target = { topicId, partition: current.partition }
+    // A cut leaves out `__transaction_state`, so `at` is null for its partitions, as for those that were created after the point.
     const at = points.get(keyOf(target)) ?? null
     const log = logsByKey.get(keyOf(target))
+    // The *remote log* describes the partition's *objects*, its records in the object store. Its `range.manifest` is null if there are
+    // none.
     const { remoteLog, ...withoutObjects } = current
     // An object records how its transactions ended, which the point does not know beyond its last stable offset. So a remote log that ends
     // after that offset is replaced by the one that the point has, if any.

@@ -56,7 +56,7 @@ export class CurrentSettings {
     this.#staticSettings = staticSettings
   }
 
-  /** Returns a setting for DescribeConfigs. Any client may call that, so the cluster secret is masked. */
+  /** Returns a setting for DescribeConfigs. Clients see the result, so the cluster secret is masked. */
   get(name: NodeSettingName): CurrentSetting {
     const dynamic = this.#dynamicOverrides.get(name)
     if (dynamic !== undefined) return dynamic

@@ -229,6 +229,8 @@ export const PINNED_OPTIONS = [
   ['share.isolation.level', 'isolation'],
 ] as const satisfies readonly (readonly [string, keyof QueueOptions])[]
 
+// An inert config is a `hint` if it tunes a part of Kafka that works differently here, and a `missing-feature` if Vltava lacks its feature.
+// An `isHidden` config is listed only for the groups that set it.
 const OFFLOAD = { type: 'choice', values: ['false', 'true'], default: 'true', isHidden: true } as const
 const NO_THREADS = {
   inert: 'hint',

@@ -1,6 +1,11 @@
 // Every topic config, with Kafka's names, and Kafka's defaults where those are safe. A new config is a row of TOPIC_SETTINGS, from which
 // its validation and its documentation follow, and a field in `topicConfigOf`. If the cluster can have a default for it, it also has a row
-// in DEFAULT_NAMES. config-values.ts explains the fields of a row.
+// in DEFAULT_NAMES.
+//
+// In a row, `inert` marks a config that is stored and reported but changes nothing: a `hint` tunes a part of Kafka that works differently
+// here, and a `missing-feature` belongs to a feature that Vltava lacks. An `isHidden` config is listed only for the topics that set it.
+// With `acceptsLower`, a value below `min` stands for `min`. `except` is a value within the range that is refused. NO_LIMIT stands for
+// Kafka's Long.MAX_VALUE.
 import { VltavaError } from '../../../model/errors.ts'
 import { INT32_MAX } from '../../../model/id-schemas.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, MAX_MESSAGE_BYTES_DEFAULT } from '../../../model/limits.ts'
@@ -409,6 +414,8 @@ export function isSameConfigs(a: ConfigMap, b: ConfigMap): boolean {
 
 /** The value of a config that a topic's stored configs lack. topic-defaults.ts explains why that of retention.ms is not its default. */
 export function valueIfMissing(name: TopicSettingName): string {
+  // A missing retention.ms means seven days, because topics from release 0.6.0 or earlier keep that retention. Other topics get the
+  // default, no limit, from a value that the controller stores on them.
   return String(name === 'retention.ms' ? 7 * DAY_MS : TOPIC_SETTINGS[name].default)
 }
 

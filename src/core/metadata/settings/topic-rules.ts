@@ -160,6 +160,10 @@ function turnsOff({ before, after }: ProposedTopic, isOn: (configs: ConfigMap) =
   return before !== null && isOn(before.configs) && !isOn(after.configs)
 }
 
+/**
+ * Whether the topic's owner has set the config. The *placeholder* does not count: it is a special value of retention.ms that the controller
+ * stores among the overrides, to stand for the default of no limit.
+ */
 function isOwn({ overrides }: TopicConfigs, name: string): boolean {
   return withoutPlaceholder(overrides).has(name)
 }
