@@ -22,6 +22,7 @@ const TAG_TYPE_MATCH_16_BITS = 2
 const TAG_LITERALS_MAX = 60
 const MATCH_MAX_BYTES = 64
 
+/** In the xerial framing, each block follows its 4-byte big-endian length. `input.skip` returns the position of the first skipped byte. */
 export function decompressSnappy(input: CodecInput, output: CodecOutput): void {
   if (!isAtXerialHeader(input)) decompressBlock(input, output)
   while (input.remaining > 0) {
@@ -36,6 +37,7 @@ export function isAtXerialHeader({ bytes, position }: CodecInput): boolean {
 
 function decompressBlock(block: CodecInput, output: CodecOutput): void {
   const declaredBytes = readUncompressedLength(block)
+  // A match may not copy from before `windowStart`, that is, from an earlier block.
   output.windowStart = output.length
   while (block.remaining > 0) {
     const tag = block.byte()
@@ -68,6 +70,9 @@ export function compressSnappy(input: CodecInput, output: CodecOutput, finder: M
   for (; length >= 0x80; length >>>= 7) output.writeByte(length | 0x80)
   output.writeByte(length)
   while (input.remaining > 0) {
+    // The finder searches at most 64 KiB at a time, so distances and literal lengths fit in 16 bits. All these pieces form one Snappy
+    // block. `findNextMatch` does not advance `block`: it sets the length of the literals before the match, and the match's distance and
+    // length.
     const block = finder.takeBlock(input)
     while (finder.findNextMatch(block)) {
       writeLiterals(block, output, finder.literalBytes)

@@ -1,6 +1,9 @@
 // Decoders for the batches of producers. They refuse what Kafka's Java client cannot read although our decoders can, because one such batch
 // stops every Java consumer of its partition. Stored batches may be older than these rules, so readers never apply them. A leader tries
 // wasm-decoder.ts first, so a new rule must be added there too.
+//
+// A `CodecInput` is a cursor. Its `uint(n)` reads a little-endian integer of n bytes, and its `skip(n)` returns the position of the first
+// skipped byte.
 
 import { viewOf } from '../../base/bytes.ts'
 import { type Codec, type CodecName, EMPTY_STREAMS_MAX, unreadableByJavaError } from '../../base/cpu.ts'
@@ -59,6 +62,7 @@ function bytesReadByJava(input: CodecInput): number {
   const flags = input.byte()
   if ((flags & INDEPENDENT_BLOCKS_FLAG) === 0)
     throw unreadableByJavaError('its blocks are linked instead of independent')
+  // The high bits of this byte are a code from 4 to 7, for blocks of 64 KiB, 256 KiB, 1 MiB or 4 MiB.
   const blockMaxBytes = 256 * 4 ** (input.byte() >> 4)
   // The content size has 8 bytes, and the header checksum has one.
   input.skip(flags & CONTENT_SIZE_FLAG ? 9 : 1)
@@ -118,6 +122,7 @@ function decompressSnappyStrictly(input: CodecInput, output: CodecOutput): void 
   chunks.skip(XERIAL_HEADER_BYTES)
   for (let headersInARow = 0; chunks.remaining > 0; ) {
     if (!isAtXerialHeader(chunks)) {
+      // A chunk begins with its size. `skip` returns the position of the first skipped byte.
       chunks.skip(chunks.view.getUint32(chunks.skip(4)))
       headersInARow = 0
     } else if (chunks.view.getInt32(chunks.skip(XERIAL_HEADER_BYTES) + VERSION_POSITION) < 1) {
@@ -180,6 +185,7 @@ export function readFrameHeader(input: CodecInput, start: number): Frame {
   const flags = input.byte()
   const windowDescriptor = input.bytes[input.position]!
   const declaredBytes = readHeader(input, flags)
+  // The descriptor's high five bits give a power of two from 1 KiB on, and its low three bits add that many eighths of it.
   const windowBytes =
     flags & SINGLE_SEGMENT_FLAG
       ? declaredBytes!
@@ -194,8 +200,9 @@ export function readFrameHeader(input: CodecInput, start: number): Frame {
  */
 function checkLiterals(block: CodecInput, huffmanTable: EntropyDecodingTable | null): void {
   const first = block.byte()
+  // The lower modes, raw and run-length, use no Huffman code. The higher one reuses the table of an earlier block.
   if ((first & 3) < NEW_TABLE_MODE) return
-  // The table begins with the longest code, which takes all of its bits if its weight is 1.
+  // An entry is `bits << 8 | symbol`. The table begins with the longest code, which takes all `sizeLog2` bits if its weight is 1.
   if (huffmanTable!.entries[0]! >> 8 !== huffmanTable!.sizeLog2)
     throw unreadableByJavaError('a Huffman code has no symbol of weight 1')
   const format = (first >> 2) & 3

@@ -7,6 +7,9 @@
 //
 // This file parses the framing of gzip, LZ4, Snappy and Zstandard. Each frame decoder walks one frame that lies in the module's memory, and
 // hands its compressed blocks to the module. All positions are addresses in that memory.
+//
+// The cursor `input` reads little-endian integers with `uint(byteCount)`. Its `skip(n)` returns the position of the first skipped byte, and
+// `readSlice(n)` returns a cursor over the skipped bytes. Reading past the end throws a CodecError.
 
 import { viewOf } from '../../base/bytes.ts'
 import { type CodecName, isCodecError } from '../../base/cpu.ts'
@@ -160,6 +163,7 @@ function decodeLz4(wasm: WasmExports, input: CodecInput, output: number, outputE
 }
 
 function decodeSnappy(wasm: WasmExports, input: CodecInput, output: number, outputEnd: number): number {
+  // The input is one raw block, or has the Xerial framing: a header, and then blocks that each follow their big-endian length.
   if (input.remaining < XERIAL_HEADER_BYTES || !isAtXerialHeader(input))
     return decodeSnappyBlock(wasm, input, output, outputEnd)
   input.skip(XERIAL_HEADER_BYTES)
@@ -192,6 +196,7 @@ function decodeZstd(wasm: WasmExports, input: CodecInput, output: number, output
     isLast = (header & 1) === 1
     if (size > blockMaxBytes || ++blocksCount > BLOCKS_MAX) return DECLINED
     if (type === COMPRESSED_BLOCK) {
+      // This throws a CodecError if the compressed blocks are too many for the output so far.
       requireFewBlocks(++compressedCount, to - output)
       const from = input.skip(size)
       const blockEnd = Math.min(to + blockMaxBytes, outputEnd)
