@@ -3,6 +3,9 @@
 //
 // A write uses one of two client calls. An append is atomic, and can have guards: an id that makes a retry harmless, and a condition on the
 // key's version. A send is an ordinary produce, which a POST uses if it is delayed, or if it has no guards and the topic has no key index.
+//
+// `topic.raw` is the client's handle for the topic, with bytes as values. `topic.validate` decodes the records as a consumer would, throws
+// if one is invalid, and returns the values to store. For a topic that is served without a format, it returns them unchecked.
 
 import { fromByteString } from '../base/bytes.ts'
 import { DURATION_FORMS, parseDurationMs } from '../base/units.ts'
@@ -118,6 +121,7 @@ async function postRecords(call: AnyCall, options: HeaderOptions): Promise<Reply
   const isLines = JSON_LINES_PATTERN.test(mediaTypeOf(contentTypeOf(request) ?? '') ?? '')
   // Prefer an append: it is atomic, and is the only write that a login token limited to some keys allows.
   const isAppend = delay === undefined && (isGuarded || hasKeyIndex(view.configs))
+  // The callback checks the permission early. `readBody` skips it for a small body that arrives at once.
   const body = await readBody(call, () => topic.requireWrite(call.key, isAppend ? 'append' : 'send'))
   const stored = storedHeadersOf(request, options)
   const given = isLines ? splitLines(call, body, stored) : singleValue(request, body, stored)
@@ -152,6 +156,7 @@ async function getKey({ request, topic, key, caller, budgets }: Call): Promise<R
       ? 0
       : found.value.length
   const get = () => topic.raw.get(key, { timeout: REQUEST_TIMEOUT_MS })
+  // This calls `get`, and reserves memory for the body. If a large value does not fit, it waits for memory and calls `get` again.
   const record = await memory.read(get, bodyBytesOf, environment.clock)
   memory.resize(bodyBytesOf(record))
   if (record === null) throw new HttpError('NOT_FOUND', `Topic "${topic.name}" has no key ${showValue(key)}.`)

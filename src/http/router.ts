@@ -89,8 +89,10 @@ export interface RouterOptions extends OriginPolicy, HeaderOptions {
 
 export class Router {
   readonly #options: RouterOptions
+  /** The cached metadata of the topics that this router has used. */
   readonly #views: TopicViews
   readonly #feeds: Feeds
+  /** Serves catch-up reads, long polls and event streams, for both `/records` and `/streams`. */
   readonly #reads: ReadModes
   readonly #log: RateLimitedLog
   readonly #topics = new Map<string, ServedTopic>()
@@ -172,6 +174,7 @@ export class Router {
     const { method, headers } = request
     if (this.#closing !== null) throw new HttpError('BUSY', 'The server is stopping. Try again.')
     if (method === 'OPTIONS') return preflightReply()
+    // In Cloudflare Workers, this throws if another HTTP request has opened the client's connections. Elsewhere it does nothing.
     requireOwnRequest(contextOf(this.#options.client))
     const url = new URL(request.url)
     requireAllowedOrigin(request, url, this.#options)
@@ -185,7 +188,8 @@ export class Router {
       throw badRequest(`A key or path has at most ${LOOKUP_KEY_MAX_BYTES} bytes.`)
     const access = method === 'GET' || method === 'HEAD' ? 'read' : method === 'DELETE' ? 'delete' : 'write'
     await this.#authorize({ request, topic: topic.name, key: givenKey, access })
-    // A key schema runs only for an authorized caller, and the key that it makes is authorized too (HTTP-10).
+    // A topic's key schema may turn the given key into another one, under which the record is stored. The schema runs only for an
+    // authorized caller, and the key that it makes is authorized too (HTTP-10).
     const key = givenKey === null ? null : await topic.storedKeyOf(givenKey)
     if (key !== givenKey) await this.#authorize({ request, topic: topic.name, key, access })
     requireSupportedInputs(request, url, resource)
@@ -193,9 +197,11 @@ export class Router {
     const { budgets } = shared
     const caller =
       knownCaller ?? headers.get('authorization') ?? headers.get('cookie') ?? `${topic.name}/${key}`
+    // This tracks what the request takes from the shared memory budget. `resize(0)` gives it all back.
     const memory = new Reservation(budgets.bodies, caller)
     try {
       const reply = await serve({ request, url, topic, key: key!, caller, budgets, memory, isMounted })
+      // `requireMatch` fails a read whose If-Match header does not list the ETag of the reply.
       return access === 'read' ? requireMatch(request, reply) : reply
     } catch (thrown) {
       // Reword the brokers' error about the size. The body alone was within the limit, and their message speaks of batches.
@@ -228,6 +234,7 @@ export class Router {
     const key = encodedKey === undefined ? parameter(url, 'key') : decodeComponent(encodedKey)
     const streams = this.#streams.get(name)
     if (resource === 'streams' && streams !== undefined) {
+      // Paths below `__ds` belong to the subscriptions of Durable Streams, and name no stream.
       if (/^__ds(?:\/|$)/.test(key!))
         throw new HttpError('NOT_IMPLEMENTED', 'This server has Durable Streams without subscriptions.')
       return { topic: streams.store.topic, resource, key, methods: streams.methods }

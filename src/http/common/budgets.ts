@@ -137,7 +137,9 @@ export class Budget {
 /** What one request holds of a budget for memory. */
 export class Reservation {
   amount = 0
-  /** For a page: how much its next read of the log may fetch. */
+  /**
+   * For a page: how much its next read of the log may fetch. The code that builds the response lowers it where a part of a page is enough.
+   */
   readBytes = PAGE_BYTES
   readonly budget: Budget
   readonly caller: string
@@ -200,7 +202,7 @@ export interface Upload {
 export class Budgets {
   readonly bodies = new Budget(MEMORY, 'writes in progress')
   readonly pages = new Budget(MEMORY, 'responses in progress')
-  /** The bodies that are still arriving, oldest first. */
+  /** The bodies that are still arriving, oldest first. request-body.ts keeps this set, and cuts off slow ones when `bodies` is full. */
   readonly uploads = new Set<Upload>()
   readonly liveReaders: LivePlaces
   readonly #readsByLeader = new Map<string, Budget>()

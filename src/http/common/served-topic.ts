@@ -1,5 +1,8 @@
 // One topic that the HTTP handler serves. `ServedTopic` gives the routes the topic's records as plain bytes, and its metadata, which the
 // client calls a *view*. If the topic has codecs, it also checks that a written record can be decoded, and applies their schemas.
+//
+// A built-in codec has a *definition*: a format, such as JSON, and an optional schema, which may change a value, as by adding a default.
+// `format.parse` reads bytes without the schema, and `codec.encode` runs the schema and serializes. Together they give the stored form.
 import { messageWithCauses } from '../../base/errors.ts'
 import type { Client } from '../../client/client.ts'
 import type { ClientContext } from '../../client/cluster/client-context.ts'

@@ -83,7 +83,10 @@ export class PartitionCursor {
     }
     const read = async (): Promise<RecordPage> => this.#readFeed() ?? (await this.#readLog(memory))
     const { topic, partition, mustReachEnd } = this.address
+    // `memory.amount` is what the response holds already. `memory.read` reads first, and then raises that to `bytesOf(page)`. If a large
+    // page does not fit the budget, it drops the page, waits for the memory, and calls `read` again.
     let page = await memory.read(read, bytesOf, topic.context.environment.clock)
+    // A page is *held back* if an open transaction may hide records after it.
     if (mustReachEnd && page.isHeldBack && !this.#hasWaitedForTransactions) {
       this.#hasWaitedForTransactions = true
       await waitForPartition(topic.context, { topic: topic.name, partition })

@@ -61,11 +61,13 @@ export class ReadModes {
       throw badRequest(`The parameter "live" must be sse or long-poll, got ${showValue(mode)}.`)
     // An EventSource reconnects to its first URL, so its Last-Event-ID takes precedence over the offset in that URL.
     const eventId = (mode === 'sse' && call.request.headers.get('last-event-id')) || null
+    // This reader has seen the event that announces the end of the stream. The status 204 stops an EventSource from reconnecting.
     if (eventId?.endsWith(END_ID_SUFFIX))
       return { status: 204, headers: { 'stream-closed': 'true' }, body: null }
     const offset = eventId ?? parameter(call.url, 'offset')
     if (mode !== null && offset === null)
       throw badRequest('A live read needs the parameter "offset": -1 for the beginning, or "now".')
+    // The source reserves each page in `memory`, and the response's body frees it once it is sent. `resize(0)` frees it at once.
     const memory = new Reservation(call.budgets.pages, call.caller)
     const start = offset ?? START
     try {
@@ -138,6 +140,8 @@ export class ReadModes {
     if (signal.aborted) end()
     try {
       const page = await new Promise<Page>((resolve, onError) => {
+        // `live` reads one page at `start`, and another after each `wait`, when there may be new data. `isLast` means that the stream is
+        // closed, the time is up, or `end` was called.
         const onPage = (next: Page, isLast: boolean): void => {
           if (next.data !== null || isLast) resolve(next)
           else {

@@ -1,6 +1,9 @@
 // The source for reads of `/records`: the records of a topic, or of one key, as a JSON stream that never closes. The offset that a reader
 // gets is a text with a position for each partition that it reads. Even one key may need several, because only a key index guarantees that
 // a key is in one partition.
+//
+// A topic has a key index if its config `key.index` is true. START and NOW are the special offsets `-1` and `now`, for the beginning and
+// the current end.
 import { toBase64 } from '../../base/bytes.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import type { TopicView } from '../../client/cluster/cluster-view.ts'
@@ -56,6 +59,7 @@ export async function openRecords(
   const view = errorOf(cached) === null ? cached : await topic.freshView()
   const error = errorOf(view)
   if (error !== null) throw error
+  // This is the named partition, or else the key's partition in a topic with a key index, or else all partitions.
   const partitions =
     chosenPartitions({ from: 'beginning', partitions: named }, key === null ? undefined : [key], view) ??
     view.partitions.map(({ partition }) => partition)
@@ -63,6 +67,7 @@ export async function openRecords(
     throw badRequest(
       `One request reads at most ${PARTITIONS_MAX} partitions, and topic "${view.name}" has ${partitions.length}. Add the parameter "partition".`,
     )
+  // A reader that stops at the end waits for an open transaction, which would otherwise look like the end.
   const mustReachEnd = parameter(url, 'live') === null && offset !== NOW
   const cursors = partitions.map((partition) => {
     const position = offset === NOW ? 'end' : (given?.positions.get(partition) ?? 'beginning')
@@ -106,6 +111,7 @@ class RecordSource implements Source {
     let atEndCount = 0
     for (let i = 0, bytes = 0; i < cursors.length && bytes < memory.readBytes; i++) {
       const cursor = cursors[(first + i) % cursors.length]!
+      // The cursor reserves memory for its records. The second argument tells it whether the response has no other partition.
       const { records, isAtEnd } = await cursor.next(memory, cursors.length === 1).catch(asGone)
       for (const record of records) bytes += recordSizeBytes(record)
       pages.push(records)
@@ -133,6 +139,7 @@ class RecordSource implements Source {
     let sum = 0
     let entries = ''
     for (const { position, address } of this.#cursors) {
+      // A cursor that has not read yet may still be at 'beginning' or 'end', and then has no entry.
       if (typeof position === 'string') continue
       sum += position.offset
       entries += `_${address.partition}-${position.offset}-${position.leaderEpoch + 1}`

@@ -124,11 +124,15 @@ export class StreamExpiry {
   async #scheduleNew(records: readonly RawRecord[]): Promise<void> {
     const timers: Promise<void>[] = []
     for (const record of records) {
+      // Each record of a stream has the stream's whole state in a header. `id` is random and differs from that of an earlier stream at the
+      // same path. `count` is the number of appends with data so far, and `tail`, the end of the data, is set only in a record without
+      // data.
       const state = parseState(record.headers[STATE_HEADER])
       if (state === null && record.value !== null) this.#skip(record, 'It is no part of a stream.')
       // Only the record that creates a stream needs a timer. If that record had no data, the first append passes this test too, and
       // replaces the timer.
       if (state === null || state.count > 1 || state.tail !== undefined) continue
+      // This is infinite for a stream that never expires.
       const expiryMs = expiryMsOf({ state, timestampMs: record.timestampMs })
       if (this.#pathOf(record) === null) this.#skip(record, 'Its key is not the path of a stream.')
       else if (Number.isFinite(expiryMs)) timers.push(this.#schedule(record, state.id, expiryMs))
@@ -140,7 +144,8 @@ export class StreamExpiry {
   async #schedule(record: RawRecord, id: string, due: number | { readonly delay: number }): Promise<void> {
     const { clock, cpu, hashing } = this.#store.topic.context.environment
     const key = record.key!
-    // Any writer can copy the id of a stream to another key. That must not replace the stream's timer.
+    // A timer replaces the pending one with the same `timerId`. Any writer can copy the id of a stream to another key, and that must not
+    // replace the stream's timer.
     const timerId = `${id}.${toBase64Url((await hashing?.digest('SHA-256', key)) ?? key.subarray(0, 128))}`
     const [earliestMs, latestMs] = [clock.wallMs() - TIMER_REACH_MS, clock.wallMs() + TIMER_REACH_MS]
     const when = typeof due === 'number' ? { at: Math.min(Math.max(due, earliestMs), latestMs) } : due

@@ -49,6 +49,11 @@ const TTL_MAX_SECONDS = 100 * 365 * 86_400
 const RFC_3339_PATTERN =
   /^(\d{4})-(\d\d)-(\d\d)[Tt ](\d\d):(\d\d):((?:[0-5]\d|60)(?:\.\d+)?)([Zz]|[+-]\d\d:\d\d)$/
 
+/**
+ * A stream is one key of a topic, and its *head* is that key's latest record, which carries the stream's whole state. `store.write` passes
+ * the head (null if the stream is absent or expired) to a callback, and does so again after a conflict with another writer. The callback
+ * returns the record to append, an error to throw, or `'done'` to write nothing. A producer is `[id, epoch, sequence]`.
+ */
 export function streamMethods(store: StreamStore, reads: ReadModes): Methods {
   return new Map<string, (call: Call) => Promise<Reply>>([
     ['GET', (call) => reads.serve(call, (offset) => openStream(reads.context, store, call.key, offset))],
@@ -127,6 +132,7 @@ async function requireRetention(store: StreamStore, { ttl, expiresAt }: CreateRe
   const lifetimeMs =
     ttl === undefined ? expiresAt && expiresAt - topic.context.environment.clock.wallMs() : ttl * 1000
   if (lifetimeMs === undefined || !(await topic.view()).expiresRecords) return
+  // The owner uses the gateway's own login, because the caller may lack the permission to see the topic's configs.
   const { configs } = await store.asOwner((owner) => owner.topic.view())
   const retentionMs = Number(configs.get('retention.ms') ?? -1)
   if (retentionMs >= 0 && lifetimeMs > retentionMs)

@@ -5,6 +5,10 @@
 // To save that read, a store remembers the heads that it has written. A remembered head may be stale, which only makes the condition fail.
 // Any outcome that writes nothing, such as a refusal, is decided on a linearizable get instead (HTTP-03). A store never uses the heads of
 // another store. So the brokers have checked that its client may read the path before any response depends on the stream.
+//
+// A stream may expire at a fixed time, or a TTL after its latest record; `expiryMsOf` gives that time. An expired stream has *ended* once
+// its head carries the expiry time as `endsAt`, and has a timestamp from the leader's clock that has reached it. To *erase* a stream is to
+// remove all records of its key.
 import { concatBytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { LatestRecord } from '../../client/typed/keys/topic-keys.ts'
