@@ -22,6 +22,7 @@ export interface Call<A extends AnyApi> extends ReceivedMessage<RequestOf<A>> {
   readonly connection: Connection
   /** The highest version that both ends support. */
   readonly apiVersion: number
+  /** Lets the handler learn when its response has left the process, so that it can account for the memory until then. */
   readonly response: PendingResponse
 }
 
@@ -153,6 +154,7 @@ export class Router implements Dispatcher {
 
   #decodeAndApplyQuota(connection: Connection, frame: Frame, route: Route): void {
     const { api } = route
+    // The generated codec returns null if it lacks this API or the body is invalid. The general decoder then decodes the body, or throws.
     const decoded =
       connection.codecs?.decodeBody(api.request, frame.body) ?? decodeRequestBody(api, frame.body)
     const call = { connection, frame, route, api, body: decoded, quota: route.quota ?? 'request' }
@@ -162,6 +164,7 @@ export class Router implements Dispatcher {
 
   #runHandler(call: RoutedCall, body: unknown): void {
     const { connection, frame, route } = call
+    // `begin` counts the request as in flight until `end`, and returns false at the connection's limit.
     if (!connection.inboundRequests.begin()) {
       const detail = `${REQUESTS_IN_FLIGHT_MAX} requests of this connection are being served already.`
       this.#fail(call, new VltavaError('SERVER_BUSY', detail))
@@ -191,6 +194,7 @@ export class Router implements Dispatcher {
     response: PendingResponse,
   ): void {
     const { connection, frame } = call
+    // The payload, the raw bytes beside the body such as record batches, counts toward the memory for requests while the handler runs.
     connection.inboundRequests.reservePayloadMemory(frame)
     pendingResult.then(
       (result) => {

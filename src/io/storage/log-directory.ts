@@ -9,6 +9,10 @@
 //   - keys/: the key index of a log
 //   - directory/: the lock, the state files, the directories of the logs, and the creation and recovery of the journal
 //   - inspect/: read-only access for `log dump` and `log verify`
+//
+// A *forced recovery* rebuilds a cluster that has lost its controller quorum from one surviving node. It starts a new *history*, which a
+// recovery id names. The id's *generation* is the number of recoveries so far. A log's *recovery point* is unrelated to that: it is the
+// offset below which the log's segments are fsynced.
 
 import { assert } from '../../base/assert.ts'
 import { SerialExecutor } from '../../base/async/concurrency.ts'
@@ -130,6 +134,7 @@ export class LogDirectory {
   readonly path: string
   readonly journal: Journal
   readonly topicDirectories: TopicDirectories
+  /** Times the file calls, so that the node can tell a stalled or slow disk from a busy one. */
   readonly meter: DiskMeter
   /** Called once `adoptClusterId` has stored the id. Set by server/node-history.ts. */
   onClusterJoined: () => void = () => {}
@@ -151,8 +156,10 @@ export class LogDirectory {
     failure: StorageFailure,
   ) {
     const { path, cpu, clock, log, random, settings } = options
+    // The first failed fsync marks `failure`, which fails the directory for good. The pool closes idle files, and reopens them on use.
     const guarded = guardFileSystemFsyncs(lock.fileSystem, failure, settings.flushesMax)
     const fileSystem = new FilePool(guarded, settings.openFilesMax, log)
+    // Deleted files are removed after a delay, or at once while the disk is full.
     const removals = new DelayedRemovals(clock, log, (): boolean => diskSpace.rejectionReason !== null)
     const onFull = (): void => removals.removeAllNow()
     const diskSpace = new DiskSpaceMonitor({
@@ -173,6 +180,7 @@ export class LogDirectory {
       log,
       failure,
       diskSpace,
+      // Updates of meta.json, and the creation and removal of the logs' directories, run one at a time.
       changeQueue: new SerialExecutor(QUEUED_DIRECTORY_CHANGES_MAX),
       removals,
       cache: new SegmentCache(settings.openSegmentsMax, log, settings.indexMaxBytes),
@@ -500,12 +508,15 @@ export class LogDirectory {
     })
   }
 
-  /** Copies records that may have been committed into a file, before a follower truncates them. See `SavedTails.save`. */
+  /**
+   * Copies a log's batches from `tail.offset` to its end into a file for the operator, before a follower truncates records that may have
+   * been committed. Resolves to the file's path, or to null if the copy was cancelled. Throws DISK_FULL if it does not fit.
+   */
   saveTail(tail: Tail): Promise<string | null> {
     return this.topicDirectories.savedTails.save(tail, this.spareBytes)
   }
 
-  /** Like `saveTail`, for records that a forced recovery has given up. See `SavedTails.saveGivenUp`. */
+  /** Like `saveTail`, for records that a forced recovery has given up. A copy that does not fit is skipped, and gives null. */
   saveGivenUpTail(tail: Tail): Promise<string | null> {
     return this.topicDirectories.savedTails.saveGivenUp(tail, this.spareBytes)
   }

@@ -49,7 +49,9 @@ interface WsChannelOptions {
   /** The TCP socket under TLS; the same as `socket` without TLS. */
   readonly tcp: Socket
   readonly tls?: TlsInfo | null
+  /** How the sent frames are masked. Only a server has 'none'. */
   readonly masking: Masking
+  /** How long frames are held back to share a system call: until the running code returns, or until the next `setImmediate`. */
   readonly corkMode: CorkMode
   readonly remoteAddress: string
   readonly dialedUrl?: string | null
@@ -156,6 +158,7 @@ export class WsChannel implements Channel, LivenessSignals {
     })
   }
 
+  /** Tells the dialing side whether the server has taken its early hello. undefined on a server that has received one. */
   get subprotocol(): string | undefined {
     return this.earlyHello === undefined ? this.#ws.protocol : undefined
   }
@@ -289,6 +292,8 @@ export class WsChannel implements Channel, LivenessSignals {
 
   #accountForRead(hasMessageEnded: boolean): void {
     if (this.#memoryPool === undefined) return
+    // `unfinishedBytes` is the size of the incomplete message by its frame headers so far. The account is charged for all of it, and
+    // `onRead` is told the part that has arrived.
     const { unfinishedBytes, remainingPayloadBytes } = this.#frameHeaderParser
     this.#memoryAccount?.read(unfinishedBytes, hasMessageEnded)
     if (this.#isDeliveringEvents)

@@ -23,6 +23,7 @@ const TLS_ERROR_MAX_CHARACTERS = 300
 
 export class WsTransport implements Transport {
   readonly #clock: Clock
+  /** Generated code that encodes and decodes the most frequent messages quickly. All channels of this transport share it. */
   readonly #codecs = new GeneratedCodecs()
   readonly #ws = loadWs()
   readonly #receiveBuffers: ReceiveBufferPool | undefined
@@ -38,8 +39,10 @@ export class WsTransport implements Transport {
       const address = parseServerUrl(url)
       const { signal, timeoutMs, subprotocols = SUBPROTOCOL } = options
       const deadlineMs = this.#clock.monotonicMs() + timeoutMs
+      // `isPeer` means that both ends are nodes of one cluster.
       const masking = options.isPeer || isZeroMaskSafe(address) ? 'zero-key' : 'random-key'
       const receiveBuffers = this.#receiveBuffers
+      // With these buffers, the kernel writes the payload of a large frame directly into one reusable buffer. That does not work with TLS.
       const readBuffers = address.isSecure ? null : new FrameReadBuffers(receiveBuffers)
       let sockets: { readonly socket: Socket; readonly tcp: Socket }
       const dial = (): Socket => {
@@ -69,6 +72,7 @@ export class WsTransport implements Transport {
         else failTls(problem, error)
       }
       const onResponse = (_request: unknown, response: IncomingMessage): void => {
+        // In this header, a node explains a TLS misconfiguration to its client.
         const reason = response.headers[TLS_PROBLEM_HEADER]
         if (typeof reason === 'string')
           failTls(reason.slice(0, TLS_ERROR_MAX_CHARACTERS).replace(/[^ -~]/g, '?'))
@@ -91,7 +95,9 @@ export class WsTransport implements Transport {
         settle()
         // Nothing is read before the channel is started.
         ws.pause()
+        // The buffers follow the frame boundaries from here on, starting with the bytes that arrived together with the HTTP response.
         readBuffers?.startParsingFrames(sockets.socket.readableLength)
+        // Frames are batched into one system call: by a node until the next `setImmediate`, and by a client until the running code returns.
         const corkMode = options.isPeer ? 'turn' : 'microtask'
         const framing = { masking, corkMode, readBuffers, receiveBuffers, codecs: this.#codecs } as const
         const remoteAddress = formatHostPort(address)

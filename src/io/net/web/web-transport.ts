@@ -98,6 +98,10 @@ export class WebTransport implements Transport {
 
 class WebChannel implements Channel {
   readonly remoteAddress: string
+  /**
+   * A browser shows a message only once it is whole. To see progress on a slow link, the connection then asks the broker to send large
+   * messages in chunks.
+   */
   readonly hidesPartialMessages = true
   readonly #ws: BrowserWebSocket
   readonly #clock: Clock
@@ -126,6 +130,7 @@ class WebChannel implements Channel {
     return this.#ws.bufferedAmount
   }
 
+  /** Begins to deliver messages to the handlers. Those that arrived earlier come first, after this call has returned. */
   start(handlers: ChannelHandlers): void {
     assert(this.#handlers === null, 'a channel is started once')
     this.#handlers = handlers
@@ -155,6 +160,7 @@ class WebChannel implements Channel {
     this.#closeTimer = this.#clock.setTimer(CLOSE_TIMEOUT_MS, () => this.#onClosed(ABNORMAL_CLOSE))
   }
 
+  /** Closes without waiting for the close handshake. `onClose` gets `reason` after this call has returned. */
   abort(reason: CloseReason = ABNORMAL_CLOSE): void {
     if (this.#state === 'closed') return
     this.#state = 'closing'

@@ -1,6 +1,7 @@
 // The files in a backup's directory: the *manifest* summarizes the backup, the *contents* have its metadata and each partition's objects,
 // and a *checkpoint* lets another broker resume its uploads. A partition's *prefix* is the uploaded start of its log, up to the last
 // stable offset at most. Further uploads can build on it. The files of erasure-journal.ts have the same format.
+// A backup ends at its *cut*: one end offset for each partition, chosen so that no transaction is split.
 //
 // Each file is a magic number, a format version, entries and a CRC-32C of all that. An entry is its length and one msgpack value, so the
 // size of a cluster is not bounded by the limits of a single value.
@@ -75,7 +76,10 @@ const entrySchema = union({
 type Entry = Infer<typeof entrySchema>
 
 export interface BackupContents {
-  /** The metadata at the cut, the end offsets of the backup, without `__transaction_state`. Its `remoteLog`s are not part of the backup. */
+  /**
+   * The metadata at the cut, without `__transaction_state`. Its `remoteLog`s, which say what each partition had in the object store, are
+   * not part of the backup.
+   */
   readonly image: ClusterImage
   /** One for each partition of the image. */
   readonly partitions: readonly BackupPartition[]
@@ -128,7 +132,10 @@ export const ORIGIN_FILE: BackupFile<TopicOrigin> = {
   },
 }
 
-/** The ranges (parts of the log in the store) whose manifests and objects must stay while the backup does. */
+/**
+ * The ranges (parts of the log in the store) whose manifests and objects must stay while the backup does. `range` is the partition's whole
+ * log in the backup. A range's `manifest` is not that of the backup: it names the root of the list of that range's objects.
+ */
 export function rangesOfBackupPartition({ range, prefix }: BackupPartition): RemoteRange[] {
   return prefix === null || prefix.range.manifest === range.manifest ? [range] : [range, prefix.range]
 }

@@ -2,6 +2,10 @@
 // object is divided into checksummed blocks, and one GET fetches a chunk of consecutive blocks.
 // A broker has one reader, so all its partitions share one cache. A failure is REMOTE_STORAGE_UNAVAILABLE or REMOTE_OBJECT_DAMAGED, and
 // never an empty result. Failures are not cached, so callers must back off.
+//
+// `PartitionObjects` says where one partition's objects are stored. `CachedObjects` reads them through the cache: `objectAt` finds the data
+// object that has an offset, and `open` loads its index of blocks. `withChunk` passes the chunk that has a block to a callback. If that
+// chunk is not cached, it first fetches about `sizeBytes` from the block on, and at least the whole block.
 import { andThen } from '../../../base/async/promises.ts'
 import { totalBytes } from '../../../base/bytes.ts'
 import type { Clock } from '../../../base/clock.ts'
@@ -111,6 +115,7 @@ export class RemoteLogReader {
     let atLeastOneBatch = request.atLeastOneBatch === true
     const result = andThen(opened, (object) => {
       const block = firstEndingAfter(object.index.blocks, offset)
+      // `demandBytes` is the size of a full chunk, or less if too many streams share the cache for that.
       const sizeBytes = Math.min(maxBytes, this.#streams.demandBytes)
       const reading = cached.withChunk(object, { block, sizeBytes }, (chunk) => {
         const read = collectBatches(cached, object, chunk, block, { ...request, atLeastOneBatch })
@@ -309,6 +314,7 @@ class RemoteReadAhead {
         if (!objects.cache.mayReadAhead(chunkBytes)) return
         this.#watch(objects.withChunk(object, { block, sizeBytes: chunkBytes }, () => {}))
       }
+      // These are the keys of all blocks in this block's chunk, so the loop goes on after that chunk.
       const keys = objects.cache.keysOfEntry(key)
       block += keys.length - keys.indexOf(key)
     }

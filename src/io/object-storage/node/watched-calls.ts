@@ -11,7 +11,10 @@ export interface WatchedCall {
   readonly signal: AbortSignal
   /** Restarts the timeout. */
   progress(): void
-  /** The body in small slices. The timeout pauses while the body is being produced, which a throttle can prolong. */
+  /**
+   * The body in small slices. The timeout pauses while the body is being produced, which a throttle can prolong. A streamed body can be
+   * read several times, and `purpose` tells it what this pass is for. The call is rejected if the body does not have its declared size.
+   */
   slices(body: Uint8Array | StreamedBody, purpose: 'checksum' | 'send'): AsyncIterable<Uint8Array>
 }
 

@@ -144,6 +144,7 @@ export class JournalManager {
       const remedy = 'Free space, or lower log.journal.bytes; until then each partition has its own fsync.'
       throw new VltavaError('DISK_FULL', `The journal needs ${neededBytes} bytes, twice over. ${remedy}`)
     }
+    // This is unrelated to the reserve file. It counts the bytes as used in the estimate of free space, and throws if the disk is too full.
     diskSpace.reserve(neededBytes)
   }
 
@@ -186,9 +187,11 @@ export class JournalManager {
       const header = handle === null ? null : newestHeader(await readHeaderCopies(handle, cpu))
       if (handle === null || header === null) {
         const reason = handle === null ? 'the file is missing' : 'both copies of its header are corrupt'
+        // The epoch is null unless the last shutdown was clean. A clean one leaves the journal empty, so nothing is lost with the file.
         if (this.#files.cleanShutdownBrokerEpoch === null) await this.#onCorruption(reason, logDirectories)
         return null
       }
+      // `isClosed` says that the journal has no entries. It is cleared before the first one is added, and a clean stop sets it again.
       if (header.isClosed) return header
       await this.#replay(handle, header, logDirectories)
       // The file is a ring of numbered sectors. Advance the numbers by a whole ring, because a torn write may have left valid sectors
@@ -205,6 +208,8 @@ export class JournalManager {
     const { fileSystem, cpu, log } = this.#context
     const source = { handle, header, cpu }
     const summary = await summarizeJournal(source)
+    // An incomplete log has entries that no longer fit its files, because a segment was removed or shortened. A torn log has lost its last
+    // entries, because a write before them is torn.
     const { entries, logs, incompleteLogs, tornLogs } = await replayJournal(
       source,
       summary,
@@ -219,6 +224,7 @@ export class JournalManager {
       Array.from(keys, (key) => logDirectories.get(key)!)
     for (const path of directoriesOf(incompleteLogs)) log.error('log-shorter-than-journal', { path })
     await this.#flagLogs(directoriesOf(incompleteLogs), { endLost: true })
+    // A corrupt sector at the very end of the journal may have held acknowledged entries of any log.
     const { isTailCorrupt, endSequence } = summary
     if (isTailCorrupt) log.warn('journal-tail-dropped', { path: this.#path, sector: endSequence })
     await this.#flagLogs(directoriesOf(isTailCorrupt ? logDirectories.keys() : tornLogs), {

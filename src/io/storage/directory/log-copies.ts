@@ -134,7 +134,10 @@ export function isGivenUpTail(path: string): boolean {
 export class SavedTails {
   /** The topic of each file, by path. */
   readonly files = new Map<string, TopicId>()
-  /** The last leader epoch of each log whose tail could not be saved. Such a log must not be deleted by a reassignment. */
+  /**
+   * The last leader epoch of each log whose tail could not be saved. A reassignment does not delete such a log: local-logs.ts sets it aside
+   * under a name with that epoch, and removes the entry.
+   */
   readonly failed = new Map<PartitionKey, LeaderEpoch>()
   /** The logs whose given-up records found no space since this process started. */
   readonly skipped = new Set<PartitionKey>()
@@ -321,6 +324,7 @@ export class PointCopies {
       let chunk = await readChunk(handle, FILE_START, endPosition)
       const [first] = chunk.batches
       await log.truncateFullyAndStartAt(first === undefined ? startOffset : baseOffsetOf(first, 0))
+      // Like a follower, the log must durably note how far these batches are compacted before it appends them.
       if (log.compaction.mustRecordLeaderCompaction(copy)) await log.compaction.recordLeaderCompaction(copy)
       for (; chunk.batches.length > 0; chunk = await readChunk(handle, chunk.end, endPosition))
         await Promise.all(chunk.batches.map((bytes) => log.appendAsFollower(bytes).written))

@@ -3,6 +3,8 @@
 //
 // A file is fsynced before it loses its descriptor, because the kernel reports a failed writeback only to descriptors that were
 // open at the time (STO-12). So a file without a descriptor has nothing to sync.
+//
+// The pool wraps an `FsyncGuardedFileSystem`, which limits concurrent fsyncs, and marks the data directory as failed if an fsync fails.
 import { type Deferred, deferred } from '../../../base/async/promises.ts'
 import type { Log } from '../../../base/log.ts'
 import { isOutOfDescriptors, type OpenMode, posixError } from './file-system.ts'
@@ -216,6 +218,7 @@ export class PooledFile implements FsyncGuardedFileHandle {
     return this.syncWithConcurrencyLimit(() => {})
   }
 
+  /** The fsync may have to wait for its turn. `onStart` is called when it starts, and it covers everything written by then. */
   async syncWithConcurrencyLimit(onStart: () => void): Promise<void> {
     this.#beginCall()
     try {

@@ -1,5 +1,7 @@
 // FileSystem on node:fs. It uses raw descriptors and the callback API, which measured about 10 us faster per call than the
 // FileHandle of fs/promises.
+//
+// On Windows, `retryWhileBusy` repeats a call for a few seconds while another process has the file open. Elsewhere it calls only once.
 import { execFile } from 'node:child_process'
 import {
   access,
@@ -130,6 +132,7 @@ class NodeFileHandle implements FileHandle {
 }
 
 export class NodeFileSystem implements FileSystem {
+  /** The operating system's locks on files, which show that a process is alive; undefined on a platform without them. */
   readonly holds: FileHolds | undefined = NODE_FILE_HOLDS
   readonly #blockSizes: BlockSizeCache
   readonly #inlineReads = new InlineReads()

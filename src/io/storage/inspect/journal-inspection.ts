@@ -1,5 +1,7 @@
 // Reads the journal of a data directory for `log dump` and `log verify`, with the same scan that recovery uses.
 // The journal is a ring of sectors after two copies of a header. One write of the journal, with the entries of many logs, is a round.
+// A sequence is a sector's number, which goes on rising when the ring wraps around. An entry has either record batches of one log, or is a
+// fence, which voids that log's earlier entries (`isVoid`), so that a replay skips them.
 
 import { batchSizeOf, nextOffsetOf } from '../../../formats/record/batch-format.ts'
 import type { Offset, PartitionKey } from '../../../model/ids.ts'

@@ -169,6 +169,8 @@ class SegmentCheck {
       corruption: this.#scannedUpTo,
       validation: this.#options,
     })
+    // If the log goes on after the invalid bytes, they are corruption. `later` is null if no batch follows, or if a sector before that
+    // batch reads as zeros, which shows that the write was never flushed.
     if (later !== null) return false
     const meaning = isDirectoryInUse
       ? 'the process that uses the directory may be writing it right now'
@@ -265,6 +267,7 @@ export function parseTimeEntries(bytes: Uint8Array, baseOffset: Offset): TimeInd
   const entries: TimeIndexEntry[] = []
   for (let at = 0; at + TIME_INDEX_ENTRY_BYTES <= bytes.length; at += TIME_INDEX_ENTRY_BYTES) {
     const timestampMs = view.getInt32(at) * 2 ** 32 + view.getUint32(at + 4)
+    // The file ends with a trailer: an entry with the timestamp -2, and the CRC-32C of the other entries in place of an offset.
     if (isTrailer(timestampMs)) break
     entries.push({ timestampMs, offset: baseOffset + view.getUint32(at + 8) })
   }
@@ -312,7 +315,7 @@ class OffsetIndexCheck {
   }
 }
 
-/** Like OffsetIndexCheck, for a time index. */
+/** Like OffsetIndexCheck, for a time index. Each of its entries claims that no record below its offset has a later timestamp. */
 export class TimeIndexCheck {
   readonly #entries: readonly TimeIndexEntry[]
   readonly #trailingBytes: number

@@ -5,6 +5,10 @@
 // A power loss leaves each unsynced sector with its old or its new content, and neither looks corrupt. So a stale sector marks a round that
 // was never flushed, and the journal ends before it. Invalid sectors are corruption if a later round says that they were synced, or if none
 // of them is stale and a whole round follows.
+//
+// The journal is the write-ahead log of a data directory. Small appends of all logs go into it, so that one fsync makes them all durable,
+// and their segments are written later. In its header, `startSequence` is the sector at which replay begins, because earlier entries are in
+// fsynced segments. `isClosed` is set by a clean stop, which leaves no entries.
 
 import { forEachConcurrently } from '../../../base/async/concurrency.ts'
 import { concatBytes } from '../../../base/bytes.ts'
@@ -96,6 +100,7 @@ export async function summarizeJournal(source: JournalSource): Promise<JournalSu
   let syncedSequence = startSequence
   for await (const round of readRounds(source, startSequence + (isClosed ? 0 : ringSectors), gaps)) {
     lastRoundEnd = round.endSequence
+    // Each round records the sequence below which all sectors were durable when it was written.
     syncedSequence = Math.max(syncedSequence, syncedSequenceOf(round.payload))
     for (const { kind, key } of decodeEntries(round.payload, source.cpu))
       if (kind === 'fence') fenceSequences.set(key, round.sequence)

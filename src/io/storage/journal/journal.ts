@@ -46,7 +46,7 @@ export const JOURNAL_SETTINGS_DEFAULT: JournalSettings = {
   checkpointIntervalMs: 60_000,
 }
 
-/** A fence is written in two rounds, which may have a sector each to themselves. */
+/** A fence is written in two rounds, so that one corrupt sector cannot hide it. Each round may have a sector to itself. */
 const FENCE_SECTORS = 2
 /** The two round buffers take at most a quarter of `bufferBytes`. */
 const ROUND_BUFFER_DIVISOR = 8
@@ -107,9 +107,14 @@ export interface JournalStats {
 }
 
 export class Journal {
+  /** A log's write buffer holds its journaled bytes that are not in its segment file yet. All those buffers count their memory here. */
   readonly writeBuffers: WriteBufferUsage = { usedBytes: 0 }
   readonly #context: DirectoryContext
   readonly #settings: JournalSettings
+  /**
+   * A file that occupies the reserved space. It is released if a write-back finds the disk full. The journal takes appends only while it is
+   * held.
+   */
   readonly #reserve: DiskReserve
   readonly #liveLogs = new Set<JournalProgress>()
   readonly #writeBuffersMaxBytes: number

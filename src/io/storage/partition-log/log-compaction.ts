@@ -11,6 +11,10 @@
 // filter, and also runs on logs that are not compacted (ADR 100). A plain "marker" is the control batch that ends a transaction.
 //
 // `run` compacts, `erase` applies erasure markers, and `remove` drops records that the caller selects. Only one of them runs at a time.
+//
+// `compactionState` is the stored progress. Its `cleanedBelow` is the first dirty offset. `cleanings` has the end offsets and times of
+// earlier compactions, by which tombstones and markers expire, and `firstExpiringOffset` is the first of those below `cleanedBelow` that
+// awaits its removal. `segments.active` is the last segment; its `isActive` is false once it has been closed.
 import { AbortedBatches } from '../../../core/log/aborted-transactions.ts'
 import {
   type CleanableSegment,

@@ -3,6 +3,9 @@
 //
 // Two flags about the log's end are stored with its corrupt ranges. `tailDropped`: recovery has cut off the end after an unclean stop.
 // `endLost`: after such a stop, the active segment was corrupt up to the end of its file. The recovery of the journal can set both too.
+//
+// The *journal* is the write-ahead file that all logs of a data directory share. A *tiered* partition keeps its older records as objects in
+// an object store.
 
 import type { Clock } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'
@@ -176,6 +179,8 @@ class LogLoader {
       segments.startOffset = startOffset
       segments.remoteRange = this.#options.remoteRange ?? null
       const producers = this.#createProducers(segments, epochs, names)
+      // Arrivals say at which offsets the leader's log ended at certain times. Retention uses them where timestamps are old or in the
+      // future.
       const arrivals = await this.#readArrivals(names)
       const context = this.#createContext(names, { segments, epochs, producers, arrivals, compactionState })
       return new PartitionLog(context, corruption, recovered.recoveryTruncation)
@@ -217,6 +222,7 @@ class LogLoader {
       tailCache: new TailCache(tailCacheBudget),
       epochs,
       arrivals,
+      // These are upper bounds of the timestamps of the sealed segments, with which a lookup by time skips segments.
       segmentTimes: new SegmentTimes(segments, epochs.view, timesFile, names.includes(SEGMENT_TIMES_FILE)),
       producers,
       compactionState,
@@ -344,6 +350,7 @@ class LogLoader {
   ): Promise<LeaderEpochsFile> {
     const entries = stored ?? (await this.#rebuildEpochs(segments))
     const history = new EpochHistory(entries)
+    // A tiered log begins with its first object, which may lie below the local start offset.
     history.truncateFromStart(wholeLogStart(this.#options.remoteRange ?? null, startOffset))
     history.truncateFromEnd(segments.active.endOffset)
     const isLost = stored === null && history.entries.length > 0

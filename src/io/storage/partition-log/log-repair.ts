@@ -95,6 +95,8 @@ export class LogRepair {
     if (!this.#health.isCorrupt(range)) return true
     if (isRepaired) await this.#reindexIfTimestampsUnknown(segment, range)
     else await this.#repairByCopy(segment, plan)
+    // Verifying the segment again is what takes a repaired range off the list of corrupt ones. A rebuild of the log's transactions may have
+    // waited for that, and `maintain` runs it.
     await this.#health.verifySegment(segment)
     await this.#transactions.maintain()
     return !this.#health.isCorrupt(range)
@@ -152,6 +154,10 @@ export class LogRepair {
     }
   }
 
+  /**
+   * Indexes that were built over a corrupt batch have UNKNOWN_MAX_TIMESTAMP in place of its timestamp. `reloadRepaired` discards the
+   * indexes of a sealed segment, so that the next read rebuilds them from the repaired batches.
+   */
   async #reindexIfTimestampsUnknown(segment: LogSegment, range: CorruptRange): Promise<void> {
     const { segments } = this.#context
     if (await segment.use(async (open) => open.maxTimestampMs !== UNKNOWN_MAX_TIMESTAMP)) return
@@ -190,6 +196,7 @@ export class LogRepair {
       await handle.close()
     }
     await this.#writer.runBetweenWrites(async () => {
+      // With a path, `reloadRepaired` also renames the copy over the segment's file.
       if (!this.#health.isCorrupt(range) || segment.isActive) await removeIfPresent(fileSystem, path)
       else await segments.reloadRepaired(segment, path)
     })

@@ -1,5 +1,9 @@
 // Moves the start of a log. Retention, DeleteRecords and tiering raise it by deleting segments. A restore lowers the local start, by putting
 // segments from the object store in front of the log.
+//
+// A log has two starts. `segments.startOffset` is that of the local log, and may lie inside the first segment.
+// `segments.wholeLogStartOffset` also counts the records in the object store. `logStart` is the checkpoint that keeps a local start inside
+// a segment across a restart.
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { removeIfPresent, storageError, writeFully } from '../files/file-system.ts'
@@ -121,6 +125,7 @@ export class LogStartMover {
     for await (const batches of segment.batches) {
       if (!this.#fits(segment))
         throw new VltavaError('OFFSET_NOT_AVAILABLE', 'The start of the log has moved.')
+      // The batches must continue at `offset`. With -1 as the previous leader epoch, they may begin with any epoch.
       const { bytes, endOffset } = checkContiguous(batches, { offset, leaderEpoch: -1 })
       this.#context.diskSpace.reserve(bytes.length)
       await writeFully(target.file, [bytes], target.sizeBytes)

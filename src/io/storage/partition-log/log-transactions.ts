@@ -197,6 +197,7 @@ export class LogTransactions implements TransactionUpkeep {
     if (first === undefined) return
     const { producers } = this.#context
     producers.state.useTransactions().invalidateFrom(baseOffsetOf(first, 0))
+    // The flag is a file, which tells the next startup that the log may have transactional batches.
     await producers.transactionsFlag.set()
     if (!(await producers.saveNow()))
       throw new VltavaError(
@@ -275,6 +276,8 @@ export class LogTransactions implements TransactionUpkeep {
       endOffset: file.endOffset,
     }
     // Retention alone does not end the scan, which could otherwise never finish in a long log with few aborts.
+    // `generation` rises whenever segments are truncated, deleted, prepended or compacted. `compactedBelow` is 0 if the log was never
+    // compacted.
     const isCurrent = (): boolean =>
       segments.generation === generation ||
       (this.#context.compactionState.compactedBelow === 0 &&
@@ -313,6 +316,7 @@ export class LogTransactions implements TransactionUpkeep {
       return
     }
     log.info('transactions-rebuilt', { fromOffset, endOffset: offset })
+    // The same callback announces a rebuild, because the last stable offset may now advance.
     observer.onCorruptionChanged?.()
   }
 

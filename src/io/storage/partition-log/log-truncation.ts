@@ -9,6 +9,9 @@
 //   6. If the log was emptied, remove its compaction state.
 //
 // The recovery point is the offset below which the segments are fsynced. A fence is a journal entry that voids the log's earlier entries.
+//
+// The *journal* is the write-ahead file that the small appends of all logs share. The *flusher* fsyncs this log, and tracks how much of it
+// is written and durable. The *tail cache* keeps the latest batches in memory for readers.
 
 import { assert } from '../../../base/assert.ts'
 import type { EpochEntry } from '../../../core/log/epoch-history.ts'
@@ -37,6 +40,7 @@ export interface LocalStart {
 export class LogTruncation {
   readonly #context: LogContext
   readonly #writer: LogWriter
+  /** Knows the log's corrupt ranges, which stay in the log until they are repaired from another replica. `verifySegment` finds new ones. */
   readonly #health: LogCorruptionTracker
   isRunning = false
 
@@ -103,8 +107,10 @@ export class LogTruncation {
           'STORAGE_ERROR',
           'The producer state could not be saved; check the free disk space.',
         )
+      // The flag is a file that tells a startup that this log may have open transactions.
       if (producers.state.transactions !== null) await producers.transactionsFlag.set()
     } catch (error) {
+      // This drops all epochs, but only in memory. The next save, or recovery, drops them from the file.
       epochs.discardBeyond(-1)
       await producers.truncateFully(0)
       throw error

@@ -13,6 +13,13 @@
 //
 // An *arrival mark* stores when records reached the leader, for retention. The *transactions flag* is a file that says that the log has
 // transactional batches. Like a new leader epoch, each is made durable before the records that need it (write-ahead-state.ts).
+//
+// The *journal* is one write-ahead file that all logs of a data directory share, so that one fsync serves them all. A *checkpoint* frees
+// space in it, by writing back and fsyncing the segments of the logs that have entries there.
+//
+// Every stored append also goes to `producers`, the state of idempotent and transactional producers, and to `tailCache`, which keeps the
+// latest batches in memory for readers. `receiveBuffers.onWritten` lets the network reuse the buffer in which the batches arrived.
+// `agingTimeMs` is monotonic time, plus any time that a test has skipped.
 
 import { AssertionError, assert } from '../../../base/assert.ts'
 import { type Deferred, deferred } from '../../../base/async/promises.ts'
@@ -355,6 +362,7 @@ export class LogWriter implements JournaledLog {
    * files are truncated or closed. If it fails, the entries stay valid.
    */
   async syncAndFence(): Promise<void> {
+    // `lastSequence` is -1 if the journal has no entry of this log that a replay would apply.
     if (this.#journalProgress.lastSequence >= 0) await this.syncSegment()
     await this.fence()
   }

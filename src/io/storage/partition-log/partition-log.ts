@@ -60,6 +60,10 @@ interface LeaderAppendOptions {
   readonly isPipelined?: boolean
   /** Selects the rules for a marker's epoch and for the first sequence of a transaction. Default 1. */
   readonly transactionVersion?: TransactionVersion | undefined
+  /**
+   * What the caller will wait for: only the write (`ack-on-write`, the default, as for acks=1), or the fsync (`ack-on-flush`).
+   * `replicate-first` waits for the fsync too, but lets followers fetch the batches before they are written.
+   */
   readonly mode?: AppendMode
   /** The leader's wall time. Retention counts from it if the timestamps are far from it. */
   readonly arrivalMs?: number

@@ -113,6 +113,7 @@ export async function scanSegment(
           needsAborted = isTransactional(batch, 0) && scanned.baseOffset >= aborted.endOffset
           if (needsAborted) return 'stop'
           const records = classify(batch, aborted, scan.validation)
+          // An unreadable batch uses up the whole budget, so the chunk ends after it.
           processedBytes += records.kind === 'unreadable' ? maxBytes : (records.decompressed?.length ?? 0)
           if (visit(batch, scanned, records)) return undefined
           isDone = true
@@ -179,6 +180,7 @@ export async function buildKeyOffsetMap(
 /** @returns the offset of the first record whose key did not fit; null when all did. */
 function addKeysToMap(keys: KeyMap, cursor: RecordCursor): Offset | null {
   while (cursor.next()) {
+    // A record without a key, or with a very long one, has no compactable key, and is never removed by its key.
     if (hasCompactableKey(cursor) && !keys.put(keySlice(cursor), cursor.offset)) return cursor.offset
   }
   return null
@@ -204,6 +206,7 @@ export function compactionFilter(
           ? batch
           : null
       case 'unreadable':
+        // The batch may hold older values of any key, so from here on the filter keeps tombstones too.
         filter.markUnreadableBatch()
         return asNonTransactional(batch, cpu)
       case 'records': {
@@ -309,6 +312,7 @@ export class SegmentRewrite {
         if (kept !== null && !isEmptyBatch(kept, 0))
           batches.keep(kept === batch ? new Uint8Array(batch) : kept)
         // Keep the header of the emptied batch, so that replicas can still detect a producer's retry of it.
+        // A batch is recent if it is among the last five of its producer.
         else if (baseSequenceOf(batch, 0) >= 0 && producers.state.hasRecentBatch(batch))
           batches.keep(emptyBatch(scanned, cpu, sequenceOf(batch, 0)))
         else batches.drop(scanned)

@@ -62,6 +62,8 @@ export async function findTimestamp(
   const { timestampMs, startOffset } = search
   const { generation, all } = segments
   await segmentTimes.load()
+  // `generation` rises when segments are deleted, replaced or truncated. `countBefore` gives the number of leading segments whose bounds
+  // are too early, from a cache that it rebuilds whenever `revision` changes.
   const revision = segments.generation + corruptionTracker.corruptRangeChangeCount
   const first = Math.max(segmentTimes.countBefore(timestampMs, revision), segments.floorIndex(startOffset))
   for (let i = first; i < all.length && all[i]!.baseOffset < search.endOffset; i++) {
@@ -87,6 +89,7 @@ async function findInSegment(
   for (let isVerified = false; ; isVerified = true) {
     const result = await segment.use(async (open): Promise<Outcome | SearchResult> => {
       if (open.maxTimestampMs < search.timestampMs) return { found: null, passedMaxMs: open.maxTimestampMs }
+      // All records below `skipped.offset` have at most `skipped.timestampMs`, which is earlier than the wanted time.
       const skipped = open.timeIndex.lastBefore(search.timestampMs)
       const startOffset = Math.max(search.startOffset, skipped.offset)
       const resume = tracker.positionAfterCorruption(segment, startOffset)

@@ -1,6 +1,12 @@
 // Owns the segments of one log, in offset order and without gaps (Kafka: LocalLog). It creates, rolls, truncates, deletes and replaces
 // them, and knows nothing of producers, leader epochs or checkpoints. Callers serialize changes through the LogWriter's queue; only
 // `writeBack` may be called at any time.
+//
+// To *activate* a segment is to open or create its file for writing. `discardContent` empties a file that an earlier attempt left behind.
+// The *journal* is the write-ahead file that the small appends of all logs share.
+//
+// A *swap* puts a new segment file in place, in two steps. `commitSwap` durably renames it from `.cleaned` to `.swap`, after which a
+// startup would complete the swap. `finishSwap` renames the old files to `.deleted`, and the new one to its final name.
 import { assert } from '../../../base/assert.ts'
 import { deferred } from '../../../base/async/promises.ts'
 import { countWhile } from '../../../base/collections.ts'
@@ -448,6 +454,7 @@ export class LocalLog {
 
   #cleanedSegment({ baseOffset, maxTimestampMs }: OpenSegment, endOffset: Offset): Segment {
     const segment = new Segment(this.context, baseOffset, endOffset)
+    // A sealed segment remembers a time that none of its records exceeds, also while its files are closed.
     segment.lowerTimestampBound(maxTimestampMs)
     return segment
   }

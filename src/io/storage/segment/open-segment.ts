@@ -193,6 +193,7 @@ export class OpenSegment implements SegmentView, ReadableFile {
     if (offsetBytes !== null || timeBytes !== null) this.#indexFilesEndOffset = Number.POSITIVE_INFINITY
     if (offsetBytes === null || timeIndex === null) return
     this.#offsetIndex = OffsetIndex.fromBytes(offsetBytes, { baseOffset, sizeBytes: this.#sizeBytes })
+    // The time index file has seen every batch below `coveredOffset`.
     const { coveredOffset } = timeIndex
     if (this.#offsetIndex.count * OFFSET_INDEX_ENTRY_BYTES === offsetBytes.length)
       this.#indexFilesEndOffset = Math.max(coveredOffset, this.#offsetIndex.last.offset)
@@ -220,6 +221,7 @@ export class OpenSegment implements SegmentView, ReadableFile {
       !this.#areIndexesDownsampled,
       'a thinned time index does not know the largest time below each offset entry',
     )
+    // `truncate` keeps the offset entries below its argument. It keeps a time entry at the argument too, which covers only earlier batches.
     this.#offsetIndex.truncate(offset)
     const timeEntries = this.#timeIndex.count
     this.#timeIndex.truncate(this.#offsetIndex.last.offset)
@@ -285,6 +287,8 @@ export class OpenSegment implements SegmentView, ReadableFile {
       this.#writtenTimeIndexCrc === null
         ? crc32c(this.#timeIndex.toBytes(0))
         : crc32c(added, this.#writtenTimeIndexCrc)
+    // If the last time entry lies before the last offset entry, `repeated` says that its timestamp holds up to there. The trailer has the
+    // checksum of all entries. Neither counts as written, so the next write overwrites both.
     const repeated = this.#timeIndex.repeatedEntryBytes(this.#offsetIndex.last.offset)
     const bytes = concatBytes([added, repeated, timeIndexTrailer(crc32c(repeated, crc))])
     await this.#write(this.files.timeIndex, bytes, written * TIME_INDEX_ENTRY_BYTES)

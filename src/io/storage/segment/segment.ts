@@ -128,6 +128,8 @@ export class Segment implements LogSegment, FileOwner {
     } catch {
       // Ignore a failed open: the read that started it reports the error.
     }
+    // A pool of file descriptors may close the file of an open segment, and reopen it by its path. This segment is the file's `FileOwner`,
+    // so no reopening starts once `isRemovedFromLog` is set, but one may be in progress.
     await this.#openSegment?.file.waitForOpenOrClose()
   }
 
@@ -270,6 +272,7 @@ export class Segment implements LogSegment, FileOwner {
       // A complete offset index ends less than one index interval and one batch before the end of the file.
       const unindexedBytes = openSegment.sizeBytes - openSegment.offsetIndex.last.position
       const gapMaxBytes = BATCH_ABSOLUTE_MAX_BYTES + this.#context.indexIntervalBytes
+      // `isSealed` checks the time index, which is complete if it has the final entry that `sealIndexes` writes for `endOffset`.
       if (!openSegment.isSealed(this.endOffset) || unindexedBytes > gapMaxBytes)
         await this.#rebuildIndexes(openSegment)
       this.#openSegment = openSegment

@@ -4,6 +4,9 @@
 //
 // A snapshot is taken at each roll, before batches are deleted, and periodically. Appends never wait for one, so a crash can leave a
 // snapshot that is ahead of the log or predates a truncation; startup uses it only as far as the leader epochs confirm it.
+//
+// A producer with an open transaction must have an entry in the state. `addEntriesOfOpenTransactions` restores that rule after entries were
+// forgotten, or a transaction has become open again. `state.transactions` is null in a log without transactions.
 
 import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
@@ -32,6 +35,7 @@ const SNAPSHOT_MIN_APPENDED_BYTES = 256 * 1024
 
 /** The work for transactions that needs to read the log (LogTransactions). */
 export interface TransactionUpkeep {
+  /** So many aborted transactions are in memory that some should be written to a file of their index. */
   onIndexFileDue(): void
   onCleared(): void
   maintainInBackground(): void
@@ -112,6 +116,7 @@ export class LogProducers {
     return confirmedOffset
   }
 
+  /** Records the sequence numbers of an append that is accepted, but not written yet. `apply` follows once it is written. */
   onAppendQueued(batches: Uint8Array): void {
     const wallMs = isTransactional(batches, 0) ? this.#clock.wallMs() : 0
     this.state.onAppendQueued(batches, this.#clock.monotonicMs(), wallMs)
@@ -136,11 +141,13 @@ export class LogProducers {
   /** Forgets batches that may never have been committed, so that a retry of one is not treated as a duplicate. */
   forgetUncommitted(fromOffset: Offset, endOffset: Offset): void {
     if (this.state.forgetBatchesInRange(fromOffset, endOffset)) this.markSnapshotStale()
+    // A transaction that is open in these batches may never get its marker. The mark lets the state drop it once its records are deleted.
     if (fromOffset < endOffset && this.state.transactions?.markUnconfirmedBelow(endOffset))
       this.markSnapshotStale()
     this.state.addEntriesOfOpenTransactions(this.#clock.monotonicMs())
   }
 
+  /** Takes the open transactions from a scan of the log. That scan runs when the state cannot know them, as after a corrupt batch. */
   finishTransactionRebuild(scan: TransactionScan): void {
     this.state.useTransactions().finishRebuild(scan)
     this.state.addEntriesOfOpenTransactions(this.#clock.monotonicMs())
