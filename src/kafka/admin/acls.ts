@@ -53,6 +53,7 @@ function handleDescribeAcls({
   broker,
   request: filter,
 }: KafkaCall<typeof describeAclsApi>): ResponseOf<typeof describeAclsApi> {
+  // This returns an error response if the callback throws, or if the broker has not loaded the ACLs yet.
   return describeSecurityMetadata(broker, ({ acls }) => {
     const query = toAclQuery(filter)
     const found = query === null ? [] : [...acls.values()].filter(aclMatcher(query))
@@ -66,6 +67,7 @@ function handleDescribeAcls({
   })
 }
 
+/** Checks the permission once for the whole request. The response has no top-level error, so a denial is repeated in each entry. */
 const createAclsPolicy: Policy<typeof createAclsApi> = perRequest(
   ACTIONS.alterCluster,
   (error, { creations }) => ({

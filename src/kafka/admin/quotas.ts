@@ -56,6 +56,8 @@ async function handleAlterQuotas({
   broker,
   request,
 }: KafkaCall<typeof alterClientQuotasApi>): Promise<ResponseOf<typeof alterClientQuotasApi>> {
+  // Each entry becomes one native request to the active controller. `processEntries` runs them concurrently. Its result for an entry has
+  // the `entity`, and the error code of whatever the last callback has thrown.
   const forward = controllerForwarder(broker)
   const entries = await processEntries(
     request.entries,
@@ -79,6 +81,7 @@ async function handleAlterQuotas({
 
 /** A quota must match every filter component, and with `strict` have no others. As in Kafka, `any` matches the default. */
 function toQuotaFilter({ components, strict }: QuotaFilter): (quota: Quota) => boolean {
+  // To `quotaMatcher`, a null part matches every quota. Whether a quota has that part at all is checked below.
   const hasNames = quotaMatcher(
     toEntity(components, ({ matchType, match }) => {
       if (matchType === MATCH_TYPES.exact && match !== null) return match

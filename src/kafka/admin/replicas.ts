@@ -1,4 +1,9 @@
 // Serves Kafka's ElectLeaders, AlterPartitionReassignments and ListPartitionReassignments, by forwarding them to the active controller.
+//
+// `processPartitions` runs a function for each requested partition, and returns one row for each. A row has the topic, the partition, an
+// error code, and the fields that the function has returned. What the function throws becomes the row's error. `processEntries` does the
+// same for any list, and its second argument identifies an entry. An *image* is a snapshot of the cluster's metadata, and an *observer* is
+// a replica that never joins the ISR.
 import {
   type ClusterImage,
   isStandbyNode,

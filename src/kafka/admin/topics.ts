@@ -1,4 +1,11 @@
 // Serves Kafka's CreateTopics, DeleteTopics and CreatePartitions through the active controller, and DeleteRecords on this broker.
+//
+// `processEntries` runs a request's entries concurrently, and makes one result of each: its identifying fields (the second argument), its
+// error code, and what the third argument returns. A thrown error fails only its entry. Duplicates, and the entries past
+// KAFKA_ADMIN_ENTRIES_MAX, fail without running. All calls of one `forward` share the request's timeout.
+//
+// A *policy* is the ACL check in front of a handler. It passes the allowed entries to the handler with `serve`, and adds an error for each
+// denied one.
 
 import { forEachConcurrently } from '../../base/async/concurrency.ts'
 import { settledWithin } from '../../base/async/waiting.ts'

@@ -103,6 +103,7 @@ export class PartitionTranslator {
     // An Apache Kafka broker cannot be a follower: replicas authenticate with the cluster secret on the native port.
     if (request.replicaId >= 0 || request.replicaState.replicaId >= 0)
       return KAFKA_ERRORS.CLUSTER_AUTHORIZATION_FAILED
+    // An image is a snapshot of the cluster's metadata. This one is briefly ahead of `broker.image` while partitions change their roles.
     const image = this.#broker.newestImage
     const topic = usesTopicIds(this.#call) ? image.topics.get(key) : findTopic(image, key)
     if (topic === undefined && usesTopicIds(this.#call)) return KAFKA_ERRORS.UNKNOWN_TOPIC_ID
@@ -128,9 +129,12 @@ export class PartitionTranslator {
       // A redirect to a follower reads no records, but the leader still checks that the offset is in range.
       maxBytes:
         preferredReplica === null ? clamp(requested.partitionMaxBytes, 1, FETCH_RESPONSE_MAX_BYTES) : 0,
+      // This lets a node that is not the leader serve the read, up to its own high watermark.
       fromReplica: isSource,
       isolation: isolationOf(request),
+      // As in Kafka, an offset beyond the high watermark waits instead of failing.
       awaitsCommit: true,
+      // Kafka's clients drop transaction markers and aborted batches themselves, and accept gaps in the offsets.
       isUnfiltered: true,
       preferredReplica,
     }

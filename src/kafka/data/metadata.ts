@@ -69,6 +69,11 @@ export function addMetadataHandler(router: KafkaRouter, broker: BrokerNode): voi
   })
 }
 
+/**
+ * Runs around the handler, for clients that ACLs or a token restrict. `check` returns the denial of `describe` on a topic, or null. `serve`
+ * calls the handler with only the allowed topics, and each denied one gets an error entry. If the client has asked for its authorized
+ * operations, the handler reports those of an unrestricted client, and this replaces them.
+ */
 async function authorizeMetadata(call: PolicyCall<typeof metadataApi>): Promise<Response> {
   const { request, check, permissions, broker, serve } = call
   const mayCreate = broker.settings.autoCreatesTopics && request.allowAutoTopicCreation

@@ -35,6 +35,7 @@ const LOGGED_ERRORS: readonly ErrorName[] = [
 
 export function addClassicGroupHandlers(router: KafkaRouter, broker: BrokerNode): void {
   const warnings = new RateLimitedLog(broker.environment)
+  // `whenGroupLoaded` makes a handler first wait, for a limited time, while the coordinator loads the group.
   router.handle(
     joinGroupApi,
     memberPolicy(),
@@ -106,6 +107,7 @@ async function sync(
     return { ...synced, protocolName: protocol }
   } catch (error) {
     logRefusal(warnings, error, call)
+    // Here and in `heartbeat`, the second argument replaces an error that Kafka never sends for the API, and on which Java clients fail.
     return toGroupError(error, { COORDINATOR_LOAD_IN_PROGRESS: 'REBALANCE_IN_PROGRESS' })
   }
 }

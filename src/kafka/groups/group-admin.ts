@@ -1,5 +1,10 @@
 // Serves Kafka's ListGroups, DescribeGroups, ConsumerGroupDescribe and DeleteGroups. The groups of Vltava's own clients appear to Kafka's
 // clients as groups of the consumer protocol (KIP-848).
+//
+// Each handler is registered with a *policy*, which runs in front of it for clients that ACLs or a token's scopes restrict. The policy
+// checks the permission, calls the handler through `serve` with the allowed part of the request, and filters the response. A handler
+// reports all operations as authorized, and `withAuthorizedOperations` narrows them to the caller's. `whenGroupsLoaded` makes a handler
+// wait while the coordinator loads the request's groups.
 import { type ClassicGroup, CONSUMER_PROTOCOL_TYPE } from '../../core/groups/classic-group.ts'
 import { type TopicCatalog, toAssignedTopics } from '../../core/groups/context.ts'
 import type { Group } from '../../core/groups/group.ts'
@@ -71,6 +76,7 @@ async function listGroups({
       groups: listed.filter(({ groupState, groupType }) => hasState(groupState) && hasType(groupType)),
     }
   } catch (error) {
+    // The second argument replaces an error that Kafka never sends for this API, and on which Java clients fail.
     return toGroupError(error, { NOT_COORDINATOR: 'COORDINATOR_NOT_AVAILABLE' })
   }
 }
@@ -287,6 +293,7 @@ function toConsumerGroupDescription(
         memberEpoch: current.epoch,
         clientId: metadata.clientId,
         clientHost: `/${metadata.host}`,
+        // For a member with a pattern, `named` has the topics that it subscribes to by name.
         subscribedTopicNames: patternState?.named ?? metadata.topics,
         subscribedTopicRegex: metadata.pattern || null,
         assignment: { topicPartitions: assignment.map(named) },

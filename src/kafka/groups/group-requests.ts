@@ -1,5 +1,8 @@
 // What the handlers of Kafka's APIs for consumer groups and share groups have in common: they wait for a group to load, check the
 // permissions on groups, and validate the names that members send.
+//
+// A *policy* authorizes the requests of an API. Its `check` returns the error for a group on which the caller lacks the permission, and
+// otherwise null. Its `serve` calls the API's handler.
 
 import { type Random, randomId } from '../../base/random.ts'
 import type { Field, KafkaApi } from '../../formats/kafka-wire/codec/schema.ts'
@@ -54,6 +57,7 @@ function checkDescribable(permissions: Permissions, topics: readonly string[]): 
   return hidden === undefined ? null : permissions.check('describe', 'topic', hidden)
 }
 
+/** Drops repeated ids, and returns the allowed ones and a response entry with the error for each denied one. */
 export function splitAuthorizedGroups(
   groupIds: readonly string[],
   check: PermissionCheck<string>,
@@ -61,6 +65,10 @@ export function splitAuthorizedGroups(
   return splitAuthorized(new Set(groupIds), check, (groupId, error) => ({ groupId, ...error }))
 }
 
+/**
+ * If the request asks for `authorizedOperations`, the handler fills that bit mask with all operations. This narrows it to those that the
+ * caller may perform, and leaves it undefined if nobody asked.
+ */
 export function withAuthorizedOperations<
   Group extends { readonly groupId?: string | undefined; readonly authorizedOperations?: number | undefined },
 >(group: Group, permissions: Permissions): Group {

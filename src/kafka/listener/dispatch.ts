@@ -1,4 +1,7 @@
 // Routes a Kafka request by its API key: decodes it, passes it through the quotas and its policy to its handler, and encodes the response.
+//
+// A *policy* is the ACL check of one API. Its `action` names the permission and the quota class. Its `authorize` passes the allowed part of
+// the request to the handler through `serve`, and adds errors for the rest.
 import { assert } from '../../base/assert.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { apiVersionsApi } from '../../formats/kafka-wire/apis/metadata.ts'

@@ -34,6 +34,7 @@ interface KafkaConnectionOptions {
   readonly serve: (frame: Uint8Array) => Promise<readonly Uint8Array[]>
   readonly brokerAddress: KafkaAddress
   readonly listener: ClientListener
+  /** The Metadata handler calls it with the broker addresses that it gives the client. */
   readonly onAddressesGiven?: KafkaClientConnection['onAddressesGiven']
   /** Logs why the connection closes. It is not called for an ordinary close, such as that of an idle connection. */
   readonly onReject: (reason: CloseReason) => void
@@ -56,6 +57,7 @@ interface FrameSummary {
 interface InFlightRequest {
   /** Only a summary is kept, because the frame's buffer may be reused while the response waits for earlier ones. */
   readonly frame: FrameSummary
+  /** Lets the handler learn when its response has left the process, so that it can account for the memory until then. */
   readonly response: PendingResponse
   /** The response's buffers, or the reason to close the connection; null while the handler runs. */
   outcome: readonly Uint8Array[] | CloseReason | null
@@ -68,7 +70,9 @@ export class KafkaConnection implements KafkaClientConnection {
   readonly listener: ClientListener
   readonly onAddressesGiven: KafkaClientConnection['onAddressesGiven']
   readonly openedAtMs: number
+  /** Replaced once the client has authenticated. */
   login: Login = ANONYMOUS
+  /** Set by the ApiVersions handler, to which the client names its library. */
   isJavaClient = false
   readonly #stream: FrameStream
   readonly #output: ResponseOutput
@@ -115,10 +119,12 @@ export class KafkaConnection implements KafkaClientConnection {
     return this.#isOpen
   }
 
+  /** The memory of the pending requests, and of a request that has arrived only in part. */
   get heldBytes(): number {
     return this.#pendingRequestBytes + (this.#stream.unfinishedBytes ?? 0)
   }
 
+  /** The response to the request that is being handled. It is not valid for Produce, where several can be in flight. */
   get currentResponse(): PendingResponse | undefined {
     return this.#inFlight[0]?.response
   }
@@ -189,6 +195,10 @@ export class KafkaConnection implements KafkaClientConnection {
     }
   }
 
+  /**
+   * Neither reads nor starts requests for this long. The fetch handler uses it after an empty response that it could not delay, because the
+   * client would fetch again at once.
+   */
   delayNextRequest(delayMs: number): void {
     if (!this.#isOpen) return
     this.#delayTimer ??= this.#options.clock.setTimer(delayMs, () => {

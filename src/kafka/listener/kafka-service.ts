@@ -91,6 +91,8 @@ export class KafkaService {
       )
     const local = { host: remoteIp({ host: stream.localHost }), port: listener.port }
     const client = { ip, local, listenerName: listener.name }
+    // The advisor logs a warning if an advertised address seems not to work for a client. A client has *arrived* at that address once it
+    // sends a request that it would not send over its bootstrap connection.
     let hasArrived = false
     const connection = new KafkaConnection(stream, {
       clock: broker.environment.clock,
@@ -113,6 +115,7 @@ export class KafkaService {
     const disconnect = (): void => {
       if (entryPoint.isAdmitted) stream.close()
     }
+    // `add` counts the connection and keeps `disconnect` for such a stall, or returns an error if the connection is over a limit.
     if (limits.add(connection, ip, disconnect) !== null) stream.close()
   }
 

@@ -42,9 +42,12 @@ export class KafkaThrottler {
     const { quota, call, handler } = throttled
     if (!this.#quotas.isOn) return handler(call)
     const { account, queue } = this.#clientState(call)
+    // `quota` is the request's class, and `usage` says which quotas apply: those for produces, for fetches, or only that for request time.
+    // A request must wait if one of those is used up or has waiting requests, or if earlier requests of its connection wait.
     const usage = quotaUsage(quota)
     if (!this.#quotas.delayedRequests.mustWait(queue, account, usage))
       return serveAndCharge(throttled, account, 0)
+    // The limit is short for the class `priority`, follows the request's own wait time for a fetch, and is otherwise Infinity.
     const limitMs = maxDelayMs(
       quota,
       call.request,

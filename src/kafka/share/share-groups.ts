@@ -49,6 +49,11 @@ const UNKNOWN_PARTITION: KafkaError = {
   errorMessage: 'The topic or partition does not exist.',
 }
 
+/**
+ * Each API has a policy and a handler. The policy runs only for clients that ACLs or a token restrict. Its `check` returns the denial of
+ * the policy's action on a group, or null, and its `serve` calls the handler with the given fields of the request replaced.
+ * `whenGroupLoaded` makes a handler wait briefly while the coordinator is still loading the group.
+ */
 export function addShareGroupHandlers(router: KafkaRouter): void {
   router.handle(shareGroupHeartbeatApi, heartbeatPolicy(), whenGroupLoaded(handleShareHeartbeat))
   router.handle(
