@@ -109,6 +109,7 @@ export type LogEnd = Infer<typeof logEndSchema>
 // Describes one node's copy of the cluster's data: how far its metadata and each of its logs reach. A forced recovery rebuilds the cluster
 // from a single node (ADR 68), and compares these descriptions to see whether another node has more. A standby describes its point, because
 // a recovery takes its logs back to that point. Any other node describes the ends of its logs.
+// A *lineage* identifies the last entry of each recent term of a metadata log, so that two diverged logs can be told apart.
 export const copySchema = struct({
   /** The end of the metadata that the node's controller has applied; null if the node has none, and so cannot be recovered. */
   metadataOffset: nullable(metadataOffsetSchema),

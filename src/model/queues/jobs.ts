@@ -1,5 +1,8 @@
 // The states of a queue's jobs, and the names and limits for jobs that applications look up or cancel by an id of their own choice (ADR
 // 107). The key index turns the id into an offset, and the state of the queue tells what became of that offset.
+//
+// A queue is a share group, and a job is one of its records. The key index is a replica's index of the keys and ids of its records, which a
+// topic has with `key.index`. A delayed job is stored as a timer, which a broker publishes to the job's topic once it is due.
 
 import { operand, shellQuote } from '../../base/display.ts'
 import { VltavaError } from '../errors.ts'
@@ -60,6 +63,7 @@ export const SEND_ID_MAX_BYTES = 64
 /** A job's own retry options, as JSON. */
 export const RETRY_HEADER = 'vltava-retry'
 
+// A job history has two lists: one for how jobs ended, and one for the attempts of retried jobs.
 /**
  * How many outcomes of jobs each list of a share partition's job history keeps. Every write of the state repeats them, so a topic without a
  * key index, whose jobs have no ids, keeps only `plain`. So does any topic while its leader is short of memory.
