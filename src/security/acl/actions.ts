@@ -1,5 +1,8 @@
 // The table of actions. An action is a kind of client operation, with the permission that it requires (the same as in Apache Kafka) and its
 // quota class. A native API and its Kafka counterpart share one action, so they cannot drift apart.
+//
+// The quota class says how a client that is over its quota is throttled. `request` is the ordinary class, and `produce`, `fetch` and `read`
+// are also charged by bytes. `priority` is delayed only briefly and never rejected, and `exempt` is never delayed.
 import type { Operation } from '../../core/security/operations.ts'
 import type { WireError } from '../../formats/protocol/api.ts'
 import type { QuotaClass } from '../../io/net/router.ts'

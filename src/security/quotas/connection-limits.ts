@@ -34,6 +34,7 @@ export class ConnectionLimits {
     this.#warningLog = new RateLimitedLog(context)
   }
 
+  /** Whether the creation rates allow a connection now. It charges nothing, so a listener can poll it before it calls `add`. */
   isUnderCreationRate(ip: string): boolean {
     const nowMs = this.#context.clock.monotonicMs()
     return this.#creationRateLimits(ip, nowMs).every(([, budget]) => budget.waitMs(nowMs) === 0)
@@ -68,6 +69,7 @@ export class ConnectionLimits {
 
   /** Returns an error if over the per-user connection limit. Anonymous clients and the operator are exempt. */
   addForUser(connection: Closable, ip: string, { principal, scopes }: Login): VltavaError | null {
+    // The operator is a client that has the cluster secret. `scopes` is null unless a token restricts the login to some topics or groups.
     if (principal === ANONYMOUS_PRINCIPAL || (principal === OPERATOR_PRINCIPAL && scopes === null))
       return null
     const open = this.#openCountByUser.get(principal) ?? 0
@@ -81,6 +83,7 @@ export class ConnectionLimits {
     return null
   }
 
+  /** The token buckets that a new connection must pass: that of the IP address's quota, if it has one, and that of the node. */
   #creationRateLimits(ip: string, nowMs: number): readonly (readonly [LimitSettingName, ThrottleBudget])[] {
     const { settings, metadata, budgets } = this.#context
     this.#nodeCreationRateBudget.setRate(settings.perSecondMax, nowMs)
