@@ -92,6 +92,7 @@ export function readSettings(sources: ConfigSources): Omit<NodeConfig, 'roles' |
   checkSettingNames(sources)
   const integers: Record<string, number> = {}
   const texts: Record<string, string | null> = {}
+  // These are the settings that a flag, an environment variable or the file gives explicitly.
   const named = new Set<NodeSettingName>()
   const secret = resolveSecret(sources)
   for (const [name, setting] of Object.entries(NODE_SETTINGS) as [NodeSettingName, NodeSetting][]) {
@@ -134,7 +135,9 @@ function checkSettingNames({ flags, file }: ConfigSources): void {
 }
 
 function checkInteger(name: string, setting: IntegerSetting, { value, source }: SourcedValue): number {
+  // For a setting whose name marks it as a rate, this turns a rate with a unit into a plain number. Other text stays as it is.
   const text = plainConfigRate(name, String(value).trim())
+  // A quantity is a duration or a size, which may be written with a unit.
   if (isQuantityUnit(setting.unit)) {
     const read = readQuantity(text, setting.unit, setting)
     if ('problem' in read) throw invalidSettingError(source, read.problem)

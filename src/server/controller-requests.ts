@@ -52,6 +52,10 @@ import type { Roles } from './node-context.ts'
 const HIDDEN_OBSTACLE =
   'The cause may name any topic, so it is shown only with describe-configs on the cluster.'
 
+/**
+ * Calls `forward` with each API and its policy, the ACL check that runs before the handler. `perRequest` allows or denies the whole request
+ * by one action. Its second argument picks the target from the request, and the target is the cluster without one.
+ */
 function listForwardedApis(forward: <A extends AnyApi>(api: A, policy: Policy<NoInfer<A>>) => void): void {
   forward(
     createTopic,
@@ -100,6 +104,7 @@ function listForwardedApis(forward: <A extends AnyApi>(api: A, policy: Policy<No
       throwIfDenied(check(undefined))
       const { body } = await serve()
       if (permissions.may('describe-configs', 'cluster')) return { body }
+      // An obstacle is the text that says what keeps a standby from storing its next consistent point.
       const standbys = body.standbys.map((one) => ({ ...one, obstacle: one.obstacle && HIDDEN_OBSTACLE }))
       return { body: { ...body, standbys } }
     }),
@@ -123,12 +128,14 @@ export function addControllerRequests(
     // Only the connection of another node has an `identity`.
     const serve: AuthorizedHandler<AnyApi> = (call, permissions) =>
       (call.connection.identity === null ? forClients : forPeers)(call, permissions)
+    // `downConvert` rewrites the metadata records in the format that the client's version can decode.
     if (api === readMetadataLog)
       router.handle(api, policy, async (call, permissions) =>
         downConvert(call.apiVersion, (await serve(call, permissions))!),
       )
     else if (api === alterUser)
       router.handle(api, policy, (call, permissions) =>
+        // If the change revokes the caller's own login, this keeps the connection open until the response is sent.
         authentication.whileChangingUsers(call.connection, () => serve(call, permissions)),
       )
     else router.handle(api, policy, serve)

@@ -90,6 +90,8 @@ export async function enterRecovery(
   await new PointFile(environment, directory).remove()
   if (oldMetadataPath !== null) await fileSystem.rename(joinPath(path, 'metadata'), oldMetadataPath)
   await fileSystem.syncDirectory(path)
+  // `unsorted` says that the directory may have old logs which the new metadata does not assign to it. The broker sets those aside, and
+  // does not delete them.
   await directory.setRecovery({ recoveryId, stage: 'unsorted', ...(voters && { voters }) })
   return oldMetadataPath
 }

@@ -146,6 +146,7 @@ export class NodeHistory {
    */
   async #ask(nodes: readonly NodeAddress[], stored: StoredRefusal | null): Promise<void> {
     const { isSecretGenerated, nodeId: ownId } = this.#context
+    // A node that has made up its own cluster secret cannot authenticate with any other node, so it has nobody to ask.
     if (isSecretGenerated) return
     // As for every connection between nodes, a configured address wins over an advertised one.
     const byId = new Map(
@@ -159,6 +160,8 @@ export class NodeHistory {
     const answers = await Promise.all(
       [...byId.values()].map((node) => askForRecovery(this.#context, own, node)),
     )
+    // Only answers about the latest recovery count, and none older than the one that has refused this node before. If two recoveries are
+    // equally late, the answer has no voters, so the node joins neither.
     const answer = decideRejoin(
       answers.filter((one) => one !== null),
       stored?.recoveryId ?? null,

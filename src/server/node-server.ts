@@ -3,6 +3,10 @@
 // Some names that recur: `guard` is the node's authentication, ACLs and quotas. `nodeHistory` keeps nodes from before a forced recovery
 // apart from the recovered cluster. A standby is a node that copies the whole cluster for such a recovery. Its *point* is the set of
 // offsets to which the recovery takes its logs back, and `pointGuard` keeps the records that the point needs.
+//
+// In a *forced recovery*, an operator rebuilds the cluster from one surviving node. An *image* is a snapshot of the cluster's metadata.
+// `network` has the node's TLS state, and `loopback` is an in-memory network for connections from within this process. `vitals` watches the
+// node's disk and event loop. A node is *sidelined* while it leaves its work to others, because its disk is much worse than theirs.
 
 import { posix, resolve } from 'node:path'
 import { TaskScope } from '../base/async/task-scope.ts'
@@ -317,6 +321,8 @@ export class NodeServer {
     peers.close()
     await attempt(() => vitalsTasks.stop())
     for (const port of ports) await attempt(() => port.close())
+    // With an epoch, the directory leaves a marker that tells the next run of a clean shutdown. The marker also records whether a log may
+    // be an outdated copy (`hasUnconfirmedLogs`).
     const cleanBrokerEpoch = failures.length === 0 ? (broker?.cleanBrokerEpoch ?? null) : null
     await attempt(() => directory.close({ cleanBrokerEpoch, hasUnconfirmedLogs: broker?.hasUnconfirmedLogs }))
     if (failures.length > 0) throw failures[0]
@@ -365,7 +371,9 @@ async function assembleNodeComponents(
   const identity = { nodeId, incarnationId: context.incarnationId }
   const nodeHistory = new NodeHistory(context, onMayRejoin)
   await nodeHistory.checkDirectory()
+  // These are the voters that the node was told of when it rejoined as a standby, and that its configuration lacks.
   const unlistedVoters = await nodeHistory.unlistedVoters()
+  // This file has the last metadata entry that the node has applied. It reveals after a restart if the controllers have lost metadata.
   const metadataCheckpoint = new MetadataCheckpoint(
     { ...environment, fileSystem: directory.fileSystem },
     directory.path,
@@ -459,11 +467,13 @@ async function assembleNodeComponents(
             connectPeer,
             settings: controllerSettings(currentOfController),
             authorizer: config.rules,
+            // A new controller may wait briefly before it founds a cluster, in case a member of an existing one connects to it.
             callers: {
               member: () => nodeHistory.gate.firstClusterMember,
               areAwaited: mayBeKnownToCluster(options),
             },
           },
+          // This runs before the controller takes part in an election, and throws if a standby belongs to a later recovery.
           (storedLog) => nodeHistory.askStandbys(storedLog),
         )
       : null
@@ -491,6 +501,7 @@ async function assembleNodeComponents(
           controllerImage: () => controller?.image ?? null,
           connectPeer,
           connectVia: (id, viaNodeId) => peers.connectVia(id, viaNodeId),
+          // On a node with both roles, only the controller writes the cluster id to the data directory.
           adoptsClusterId: controller === null,
         })
       : null
@@ -555,6 +566,8 @@ function listen(
 ): Promise<readonly NativeListener[]> {
   const { environment, config, nodeId, directory, network } = context
   const metrics = new MetricsEndpoint(roles)
+  // This tells a rolling restart when it may go on: once the node has its vote, and is back in its ISRs. A disk counts as new from the
+  // creation of the directory until `markCaughtUp`, also across restarts.
   const inSync = new InSyncLatch(nodeId, { isNewDisk: directory.isNewDisk })
   roles.guard.metadata.onImage((image) => {
     if (directory.isNewDisk && inSync.hasCaughtUp(image, directory.lastBrokerEpoch)) directory.markCaughtUp()

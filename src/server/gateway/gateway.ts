@@ -70,7 +70,10 @@ export class Gateway {
   readonly #clock: Clock
   readonly #connectCaller: ConnectCaller
   readonly #routerOptions: Omit<RouterOptions, 'client'> & { readonly log: RateLimitedLog }
-  /** The router with the gateway's own credentials. It serves no request, and erases the expired streams. */
+  /**
+   * The router with the gateway's own credentials. It serves no request, and erases the expired streams. Only the first call of its
+   * `eraseExpiredStreams` starts that work; every call returns the state of the work by topic.
+   */
   readonly #owner: Router
   /** One client and router for each token or password of the callers. */
   readonly #tokens: TokenRouters

@@ -159,6 +159,8 @@ export class TokenRouters {
     }
     try {
       const caller = credentials === null ? ANONYMOUS : this.callerOf(credentials, sender)
+      // The queue gives the callers fair turns, and retries a login that a broker refuses for a connection limit. It then uses the callback
+      // to close another client: one of this user at the limit for a user, and one among `all` at the limit for the gateway's address.
       await this.#loginQueue.run(caller, logIn, (among) =>
         among === 'all' ? this.#makeRoom(id, identity) : this.#evictIdle(identity[0]),
       )

@@ -3,6 +3,10 @@
 // A node has native listeners, for Vltava's own protocol, and Kafka listeners. `named` in the config is the set of settings that were given
 // explicitly. A listener's name is null if it comes from a single port setting, and the native listener with `isDefault` is the
 // inter-broker one.
+//
+// `texts` has the values of the text settings, with null for one that has no value. `planListeners` resolves them into the listeners of one
+// protocol. A listener's `advertised` is null unless an address is configured for it, and its `securityProtocol` is null if it follows the
+// node's TLS settings.
 import type { NodeSettingName } from '../../core/metadata/settings/node-settings.ts'
 import { hostInUrl, isWildcardHost, parseServerUrl } from '../../io/net/server-address.ts'
 import {
@@ -136,6 +140,7 @@ function* addressConflicts(
     }
   }
   for (const { name, host, advertised } of native) {
+    // `hostInUrl` returns null for a host that a URL cannot contain, such as `fe80::1%eth0`.
     if (hostInUrl(host) !== null || advertised !== null) continue
     yield {
       setting: 'listener.host',

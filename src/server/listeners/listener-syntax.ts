@@ -49,7 +49,7 @@ export const BIND_ADDRESSES: EntrySyntax<BindAddress> = {
   format: (name, { host, port }) => `${name}://${host === '' ? '' : hostInUrl(host)}:${port}`,
 }
 
-/** The value is a URL. */
+/** For the listeners of Vltava's own protocol, which runs over WebSocket. The value is a URL. */
 export const ADVERTISED_URLS: EntrySyntax<string> = {
   separator: /=|:\/\//,
   example:
@@ -58,7 +58,7 @@ export const ADVERTISED_URLS: EntrySyntax<string> = {
   format: (name, url) => (/^ws:\/\/[^/]+$/.test(url) ? name + url.slice('ws'.length) : `${name}=${url}`),
 }
 
-/** The value is host:port as a ws:// URL. */
+/** For the listeners of Kafka's protocol. The value is host:port as a ws:// URL. */
 export const ADVERTISED_HOSTS: EntrySyntax<string> = {
   separator: /:\/\//,
   example:
@@ -130,7 +130,7 @@ export function parseEntries<T>(syntax: EntrySyntax<T>, text: string | null): Re
 
 function tryParseEntries<T>(syntax: EntrySyntax<T>, text: string): ReadonlyMap<string, T> | Problem {
   const entries = new Map<string, T>()
-  // A name can belong to either protocol, so the security map may have the names of both.
+  // Vltava's own protocol and Kafka's each have a list of listeners, and the security map may have the names of both.
   const entriesMax = (syntax as unknown) === PROTOCOL_MAP ? 2 * LISTENERS_MAX : LISTENERS_MAX
   for (const entry of splitList(text)) {
     // Do not repeat a password that was written into a URL.

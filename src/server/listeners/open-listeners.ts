@@ -1,5 +1,9 @@
 // Opens a node's listeners, and works out the addresses that its broker registers for them. Native listeners serve Vltava's own protocol
 // over WebSocket, and also HTTP for the health checks, the metrics and the console. Kafka listeners serve Kafka's protocol.
+//
+// `planListeners` turns the settings into the listeners of one protocol. Those in `listeners` or `kafka.listeners` have names. Without such
+// a list there is one listener, on `listener.port` or `kafka.listener.port`, whose `name` is null. The *default* listener is the
+// inter-broker one among the native listeners, and the first among Kafka's.
 import type { Log } from '../../base/log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { BrokerIdentity } from '../../broker/common/broker-environment.ts'

@@ -1,5 +1,8 @@
 // A broker's Prometheus metrics of replication, requests and traffic, and those of each partition. The names that begin with `kafka_server`
 // follow Kafka's MBeans, as the Prometheus JMX exporter writes them.
+//
+// A metric with `needsCurrentMetadata` is omitted while the broker's metadata is stale, because a 0 would look healthy. In `samples`,
+// `broker` is null while the node runs no broker.
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { TopicCounters } from '../../broker/common/broker-counters.ts'
 import type { LeaderRole } from '../../broker/partition/leader-role.ts'

@@ -1,4 +1,4 @@
-// The metrics of `vltava gateway`. No label takes its value from a request, so their number is bounded.
+// The metrics of `vltava gateway`. Each label has a fixed set of values, whatever the requests say, so the number of series is bounded.
 import type { Counter, Gauge, Histogram, Registry } from 'prom-client'
 import type { Budgets } from '../../http/common/budgets.ts'
 import { failureReply, HttpError, type Reply, toFailure } from '../../http/common/reply.ts'

@@ -1,5 +1,9 @@
 // The metrics of the object store, tiered topics, backups and restores. Leaders report their partitions, so sum those over the
 // brokers. Every broker reports the same backups.
+//
+// In `broker.remote`, `readers.stores.own` is the store of `remote.storage.url`, and `probe` checks whether the broker may write to it.
+// `collector` deletes the objects that nothing refers to, and `checker` looks for missing or corrupt ones. A cluster and a copy of it share
+// a prefix in the store, and only its owner may write there. A backup's *cut* is the set of end offsets at which it stops.
 import { STORE_OPERATIONS } from '../../io/object-storage/store/object-store.ts'
 import { type BackupManifest, isIntact } from '../../model/object-storage/backup-state.ts'
 import { countWhere, hostedPartitions } from './hosted-partitions.ts'
@@ -22,6 +26,7 @@ function operationCounter(name: string, help: string, field: 'requests' | 'error
 function remoteLogGauge(name: string, help: string, field: 'sizeBytes' | 'objectCount'): MetricDefinition {
   return topicSumGauge(name, help, function* (broker) {
     for (const { topic, localReplica } of hostedPartitions(broker)) {
+      // `remoteRange` is the part of the log that is in the object store.
       const range = localReplica.leader?.log.remoteRange
       if (range) yield [topic.name, range[field]]
     }

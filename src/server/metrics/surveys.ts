@@ -47,6 +47,9 @@ type GroupLagsResponse = ResponseOf<typeof surveyLags>
 export function addStatsHandlers(router: AuthorizingRouter, node: StatsSource): TrafficSampler {
   const { broker } = node
   const traffic = new TrafficSampler(broker, node.environment)
+  // The argument before each handler is its ACL check. `perRequest` allows or denies the whole request. A `policy` with `ACTIONS.anyone`
+  // denies nobody: it runs the handler with `serve`, and filters the response. Callers that need no authorization skip the check, and their
+  // permissions are `UNRESTRICTED`.
   router.handle(
     surveyTraffic,
     perRequest(ACTIONS.describeTraffic, ({ topic }) => topic),
@@ -218,6 +221,7 @@ async function logStats(
 async function visibleGroupLags(broker: BrokerNode, permissions: Permissions): Promise<GroupLagsResponse> {
   const unfiltered = new Map<string, GroupView>()
   const lags = await groupLags(broker, visibleGroups(broker.groups.groupViews(), permissions, unfiltered))
+  // These groups read a topic that the caller may not describe, so their totals may be too low.
   const hiding = await groupsWithHiddenLag(
     broker.image,
     broker.lagMeter,

@@ -99,6 +99,7 @@ export class VitalsMonitor {
   #scheduleTick(): void {
     const { clock } = this.#options.tasks
     const nowMs = clock.monotonicMs()
+    // Tick more often while a file call is about to count as a stall, so that the verdict is not late.
     const delayMs = untilNextTickMs(nowMs, this.#judge.isStallNear ? TICK_MS / 4 : TICK_MS)
     this.#dueAtMs = nowMs + delayMs
     // Calls that have completed during a pause of the process are noticed first.
@@ -115,6 +116,9 @@ export class VitalsMonitor {
     this.#loopDelays.record(lateMs, nowMs)
     const sidelinedBefore = this.#judge.sidelined
     const { waitingMs, pendingBytes, usualSyncMs, bytesPerSecond } = this.meter
+    // The judge grows suspicious when a file call or the usual fsync takes long. It sidelines the node only if most witnesses are much
+    // quicker: at once for a call that does not return, and after some seconds for slow fsyncs. A disk that is well again is `recovering`
+    // until its probation ends. The event loop's delays are subtracted, so that a starved process is not taken for a bad disk.
     this.#judge.onReading({
       elapsedMs: nowMs - lastTickAtMs,
       lateMs,

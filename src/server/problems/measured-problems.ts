@@ -1,5 +1,8 @@
 // The findings for `vltava cluster health` that a broker gets only by asking the leaders of partitions: the problems of the queues that it
 // coordinates, dead letters that nobody has replayed or skipped, and committed offsets beyond the end of a log.
+//
+// `lagMeter.measure` returns the lag behind each position, or null if it is unknown. With `relay`, it asks the leaders of the partitions
+// that this broker does not lead. With `skipsAges`, the leaders read no records, so the lag includes transaction markers.
 import { operand, shellQuote } from '../../base/display.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { GROUP_COORDINATOR_TOPIC } from '../../broker/cluster/coordinator-topic.ts'
@@ -131,6 +134,7 @@ export async function measureOffsetProblems({
   for (const [i, { groupId, topic, partition, offset }] of positions.entries()) {
     const lag = lags[i]
     if (!lag || offset <= lag.highWatermark || findings.has(groupId)) continue
+    // `divergenceOffset` is set if the log has lost records before the committed offset, and newer ones have taken their place.
     const { highWatermark, divergenceOffset } = lag
     const cause =
       divergenceOffset === undefined

@@ -52,6 +52,7 @@ export function addProblemSurvey(router: AuthorizingRouter, node: ProblemSurveyO
   const role = broker === null ? 'controller' : 'broker'
   const measure = broker === null ? null : measurements(broker, node)
   router.handle(surveyProblems, perRequest(ACTIONS.describeCluster), async ({ body }, permissions) => {
+    // Adds this node's id to the `subject` of the findings that are about the node itself.
     const own = (found: Iterable<NodeFinding>): NodeFinding[] =>
       Array.from(found, (one) => withOwnNode(one, nodeId))
     const visibleNameOf = (topicId: TopicId): string | null => {
@@ -75,6 +76,8 @@ export function addProblemSurvey(router: AuthorizingRouter, node: ProblemSurveyO
       isRelayed: body.isRelayed,
     })
     const findings = [...own(machineProblems(node)), ...ofBroker, ...own(ofTasks)]
+    // `reportProblems` gives a few examples of each kind, and only counts the findings whose topics or groups the caller may not describe.
+    // One with `mayNameAnything` is shown only to a caller that may describe the cluster's configs.
     return { body: { problems: reportProblems(findings, permissions) } }
   })
 }
@@ -87,6 +90,7 @@ function* machineProblems(node: ProblemSurveyOptions): Iterable<NodeFinding> {
   const { nodeId, broker, directory, tlsProblems } = node
   yield* node.controller?.problems ?? []
   yield* node.historyProblems()
+  // The vitals are the node's measurements of its own disk and event loop.
   if (node.vitals) yield* vitalsProblems(nodeId, node.vitals, broker?.image ?? null)
   yield* memoryProblems(nodeId, memoryUses(node), broker !== null && isStandbyNode(broker.image, nodeId))
   for (const finding of tlsProblems()) yield { ...finding, message: `Node ${nodeId}: ${finding.message}` }

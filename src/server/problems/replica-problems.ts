@@ -1,6 +1,9 @@
 // Findings for `vltava cluster health`: the topics that would lose records, or refuse writes, after the loss of one broker although nobody
 // asked for that (ADR 66). Such a topic has fewer replicas than it should have, or a min.insync.replicas that needs all of them. The
 // settings that ask new topics for more replicas than there are brokers are reported too.
+//
+// Observers, the replicas that never join the ISR, are not counted. FAULT_TOLERANT_COUNT is 3. A topic `growsAutomatically` if the
+// controller adds its replicas as brokers join, as it does for the internal topics and the workers' dead-letter and retry topics.
 
 import { groupBy } from '../../base/collections.ts'
 import {
@@ -49,6 +52,7 @@ export function replicaProblems(
   const shortages: Shortage[] = []
   const ofMinIsr: NodeFinding[] = []
   for (const topic of image.topics.values()) {
+    // During a reassignment, the assured factor is the lower of those before and after it.
     const actual = lowest(topic, assuredReplicationFactor)
     const expected = expectedReplicationFactor(image, topic, internalFactors)
     if (actual < expected) {
@@ -90,6 +94,7 @@ function unmetSettings(
   return settings
     .filter(([, factor]) => factor > count)
     .map(([setting, factor, users]) => {
+      // `factorFromSetting` returns the factor as it is, except after `vltava cluster recover`, when it caps it at the number of brokers.
       const isRefused = factorFromSetting(image, factor) > count
       return {
         code: 'too-few-brokers',

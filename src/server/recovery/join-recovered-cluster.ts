@@ -50,6 +50,7 @@ export async function joinRecoveredCluster(
     planJoin(stopped, recoveryId),
   )
   if (!apply || report.wasMember) return report
+  // This renames the node's old metadata, removes a standby's consistent point, and records the recovery's id in the directory.
   await withStoppedDirectory(given, options, ({ environment, directory }) =>
     enterRecovery(environment, directory, { recoveryId }),
   )
@@ -73,6 +74,7 @@ async function planJoin(
   const wasMember = recovery?.recoveryId === recoveryId && recovery.stage !== 'unfinished'
   // A generation counts the recoveries of a cluster. Refuse a node that has already run in another recovery of this generation or a later
   // one: the leader epochs that it has written there may be above those of the cluster that it would join.
+  // The stage becomes `done` only once the node has started in its recovery. Until then, the generation before that one counts.
   const writtenGeneration = generationOf(recovery?.recoveryId ?? null) - (recovery?.stage === 'done' ? 0 : 1)
   if (!wasMember && writtenGeneration >= generationOf(recoveryId))
     throw new VltavaError(

@@ -136,6 +136,7 @@ export function recoverDirectory(
       options,
     )
     const assessment = assessSurvivor(survivor)
+    // `laterGeneration` is that of the latest recovery that this node has missed, and 0 if it knows of none.
     const generation =
       Math.max(generationOf(directory.recovery?.recoveryId ?? null), others.laterGeneration) + 1
     // Count the recoveries that this node's metadata does not know. An interrupted attempt on this node counts too, because it may have
@@ -145,6 +146,7 @@ export function recoverDirectory(
     const { directoryId, lastBrokerEpoch } = directory
     const identity = { recoveryId, directoryId, voterDirectoryId, term, lastBrokerEpoch }
     const wallMs = environment.clock.wallMs()
+    // This only computes the new metadata. Its offset, term and leader epochs skip ahead, and further for each missed recovery.
     const state = recoverImage(
       { ...survivor, ...identity, wallMs, missedRecoveries },
       assessment,
@@ -174,6 +176,7 @@ export function recoverDirectory(
       },
       abandonedBackups: [...image.backups.keys()].filter((backupId) => !state.image.backups.has(backupId)),
       ...assessment,
+      // A broker epoch is the metadata offset of the broker's registration, so a higher one proves that the metadata went on.
       isProvenStale: assessment.isProvenStale || (lastBrokerEpoch ?? 0) > image.metadataOffset,
       objections: others.objections,
       isForced,
@@ -241,6 +244,7 @@ async function describeSurvivor(
   }
 }
 
+/** Only running nodes can be compared. `own.lineage` summarizes the metadata log, so that two nodes' histories can be compared. */
 function compareWithOthers(
   own: Comparing,
   { nodeIds, running }: OtherNodes,

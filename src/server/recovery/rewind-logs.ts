@@ -54,6 +54,8 @@ export async function planRecoveryToPoint(
     const isWhole = await file.copies.isWhole(copy, at.startOffset < at.endOffset ? at.endOffset : 0)
     requireRecordsOfPoint(at, () => isWhole)
   }
+  // `endsAsPoint` checks that the log reaches the point's end, and that its record before that offset, if any, has the point's leader
+  // epoch.
   const found = await describeLogs(directory, image, (log) => {
     if (!point.copies.has(keyOf(log)))
       requireRecordsOfPoint(log, (at) => log.localLogStartOffset <= at.startOffset && endsAsPoint(at, log))
@@ -64,6 +66,8 @@ export async function planRecoveryToPoint(
     const { startOffset, endOffset } = points.get(keyOf(log))!
     return { ...log, startOffset, endOffset: Math.max(log.endOffset, endOffset), damagedRecords: 0 }
   })
+  // The plan lists the logs to truncate or empty, and what they lose. Its image keeps the latest metadata, except for the parts that refer
+  // to records beyond the point, such as later objects in the store.
   return { ...planRewind(image, point, logs), point }
 }
 
