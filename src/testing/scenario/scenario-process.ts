@@ -1,4 +1,7 @@
 // The processes that a scenario starts with `sim.process()`, the fault that crashes them, and the clock that they see.
+//
+// A scenario is a test that runs application code against a simulated cluster, and a process is an async function of that code. The
+// `kernel` is the simulation's scheduler, which runs all callbacks in virtual time.
 
 import type { Clock } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
@@ -131,6 +134,7 @@ export class ScenarioProcess {
   #createProcess(run: ProcessRun): SimulationProcess {
     const { name } = this
     const { environment } = this.#context
+    // `environment.time` lets a test skip time. Its wrapper adds those skips to the wall time of the process.
     const clock = withSleep(environment.time?.clockFor(run.clock) ?? run.clock)
     return {
       name,

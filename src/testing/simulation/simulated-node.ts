@@ -26,6 +26,7 @@ export interface SimulatedNodeOptions {
   readonly network: SimulatedNetwork
   readonly diskSpeed: DiskSpeed
   readonly fileRules?: FileRules
+  /** The time that the cluster's nodes and clients share, with which a test can make their wall clocks skip ahead. */
   readonly time?: ClusterTime | undefined
   readonly onTrace: (line: string) => void
   /** Called when a node crashes by itself (not by an injected kill), or fails to start or stop. */
@@ -39,6 +40,7 @@ interface PerNodeOptions extends SimulatedNodeOptions {
   readonly id: NodeId
   readonly config: ConfigSource
   readonly buckets: MemoryBuckets
+  /** Called before each timer callback of the node, so that the cluster knows which nodes may have changed. */
   readonly beforeTimerCallback: () => void
 }
 
@@ -100,6 +102,8 @@ export class SimulatedNode {
     const { kernel, streams, network, onTrace, onLoggedError, onLogEvent, beforeTimerCallback, id } =
       this.#options
     const clock = new SimulatedClock({ kernel, ...this.clockSettings, onCall: beforeTimerCallback })
+    // A run, or incarnation, is one process of the node. The server uses `run.haltableClock`, which wraps `clock` and counts pending
+    // timers.
     const run = this.#lifecycle.begin({ clock, isStopping: false }, ({ reason, error }) =>
       this.#onFailed(run, reason, error),
     )
@@ -107,6 +111,7 @@ export class SimulatedNode {
     network.onPoweredOn(this.name)
     const endpoint = network.endpoint({ name: this.name, clock })
     this.#trace(`starts run ${run.number}`)
+    // Requests to the object store run on a clock of their own, so that they arrive even after the node was killed.
     const bucketClock = new SimulatedClock({ kernel })
     startServer(run, {
       environment: {

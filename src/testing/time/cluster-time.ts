@@ -30,6 +30,7 @@ export class ClusterTime {
     this.#start = { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() }
   }
 
+  /** The sum of all skips. */
   get totalMs(): number {
     return this.#totalMs
   }
@@ -101,6 +102,8 @@ function createTimeSkips(time: ClusterTime, clock: Clock, listen: TimeSkips['lis
     },
     unskippedClock: clock,
     listen,
+    // Unlike the clock's own timers, this one counts skipped time. A skip drops the jitter, so that skipping exactly the delay fires it.
+    // `dueInMs` tells `advanceTime` where a skip must stop.
     setTimer(delayMs, jitterMs, callback): Timer {
       const dueMs = clock.monotonicMs() + time.totalMs + delayMs
       const dueInMs = (): number => dueMs - clock.monotonicMs() - time.totalMs

@@ -66,6 +66,8 @@ export class TimeAdvancer {
       )
     const ms = toMs(duration)
     const { timeout, handlerWait, jump } = resolveOptions(ADVANCE_TIME_OPTIONS, options, 'advanceTime')
+    // From now on, the cluster's wall clock no longer follows `Date`. This throws if the test has already moved a faked `Date`. A skip
+    // moves only the wall clock, so sessions and timeouts, which use the monotonic clock, do not notice it.
     this.#cluster.time.takeControl()
     const handlerWaitMs = handlerWait === null ? Number.POSITIVE_INFINITY : toMs(handlerWait)
     const idle = new IdleWait(this.#cluster, 'advanceTime', timeout, handlerWaitMs)
@@ -171,6 +173,7 @@ class IdleWait {
       if (running.size === 0) return []
       const survey = new ClusterSurvey(running)
       const listeners = time.listeners((id) => survey.serving.has(id))
+      // `flush` starts work that only waits for its interval, such as an offset commit.
       for (const listener of listeners) listener.flush?.()
       const lagging = isBeforeCleanup ? survey.requestHighWatermarks() : []
       const activities = this.#withoutStalled([...findActivities(survey, listeners), ...lagging], pollMs)
