@@ -166,7 +166,7 @@ export function replicaLimit(replicasMax: ReadonlyMap<NodeId, number> | undefine
 interface BrokerRing {
   readonly brokers: readonly NodeId[]
   readonly topology: Topology
-  /** Whether the best spread lets every broker have the same load. */
+  /** True if the best spread is sure to let every broker have the same load. */
   readonly isEven: boolean
 }
 
@@ -184,6 +184,9 @@ export function buildRing(brokers: readonly { readonly brokerId: NodeId }[], top
   return {
     brokers: interleaved.map(({ brokerId }) => brokerId),
     topology,
+    // The groups must be equally large. With racks of 3 brokers and 1, the lone broker would get a replica of every partition that has two.
+    // And if any brokers share a host, each group must be a single host. Take racks {A, B} and {C, D}, where only A and B share a host:
+    // with three replicas, C and D would get every partition, and A and B only half of them each.
     isEven:
       groups.every(({ length }) => length === groups[0]!.length) &&
       (!sharesHosts || hosts.length === groups.length),

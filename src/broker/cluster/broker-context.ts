@@ -1,6 +1,10 @@
-// What all components of a broker share. The context names no component that receives it. A component that needs another one gets it as a
-// parameter, or from a context that extends this one: `RoleContext` below the partitions, `HostingContext` above them, and
-// `FeatureContext`.
+// What all components of a broker share: its identity, settings, data directory, metadata and connections to other nodes.
+//
+// The components that are built from this context are not fields of it. One that needs another gets it as a parameter, or from a context
+// that extends this one:
+// - `RoleContext` is for the leader or follower of a single partition. It adds the replication helpers that all partitions share.
+// - `HostingContext` is for code that works with all of the broker's partitions, such as request handlers. It adds their registry.
+// - `FeatureContext` is the `HostingContext` of a feature, a part of the broker with its own handlers and background tasks.
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { ClusterImage } from '../../core/metadata/cluster-image.ts'
 import type { CurrentSettings } from '../../core/metadata/settings/current-settings.ts'

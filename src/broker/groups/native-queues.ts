@@ -1,9 +1,10 @@
 // The native protocol's handlers for queues at their coordinator: for workers, for operators, and for the partition leaders that load and
 // store the state of share partitions.
 //
-// A queue is a share group. `router.handle` takes an API, its *policy* and its handler. The policy runs first: `check` returns the denial
-// of its action on a resource, or null, and `serve` calls the handler. Other nodes and callers who need no authorization skip the policy.
-// An API without a policy is open only to other nodes.
+// A queue is a share group, and a *job* is one of its records. `router.handle` takes an API, its *access policy* and its handler. The
+// imported `policy` and `perRequest` build an access policy, which runs first: `check` returns the denial of its action on a resource, or
+// null, and `serve` calls the handler. Other nodes and callers who need no authorization skip it. An API without one is open only to other
+// nodes.
 
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { type ResponseOf, toWireError } from '../../formats/protocol/api.ts'
@@ -72,6 +73,7 @@ function addMemberHandlers(router: AuthorizingRouter, groups: GroupCoordinator):
         permissions,
         memberConnections.get(connection)!,
       )
+      // A client of release 0.6.0 refuses the `burst` option of a rate limit unless the coordinator says `supportsBurst`.
       return {
         body: { ...response, supportsBurst: true, coordinatorPosition: groups.positionOf(body.groupId) },
       }
@@ -124,6 +126,8 @@ function addAdminHandlers(router: AuthorizingRouter, groups: GroupCoordinator): 
     }),
     async ({ body: { groupId } }) => {
       groups.refuseConsumerGroup(groupId)
+      // An operator can set two switches on a queue. With `isPaused`, it delivers no jobs. With `isPinned`, its stored configs override
+      // the options of the workers that join.
       const switches = shareGroups.switchesOf(groupId)
       const progress = await shareGroups.describeProgress(groupId)
       // The leaders learn of a pause later than the coordinator. A paused queue is still *pausing* while one of them may deliver jobs.
@@ -133,6 +137,7 @@ function addAdminHandlers(router: AuthorizingRouter, groups: GroupCoordinator): 
       return { body: { ...progress, ...switches, isPausing: (switches.isPaused && mayDeliver) || undefined } }
     },
   )
+  // For a partition's leader that only inspects jobs. It returns the same stored state as `loadShareState`, but changes nothing.
   router.handle(readShareState, async ({ body }) => {
     groups.refuseConsumerGroup(body.groupId)
     return { body: await shareGroups.readState(body.groupId, body) }
@@ -147,7 +152,8 @@ function addAdminHandlers(router: AuthorizingRouter, groups: GroupCoordinator): 
     }),
     async ({ body }, permissions) => {
       groups.refuseConsumerGroup(body.groupId)
-      // A client of 0.6.0 asks for this when it cancels a job. Taken for a reset, it would create the queue under a name that nothing checks.
+      // A client of release 0.6.0 sends a reset with `isProvisional` to cancel a job in a queue that does not exist. A reset would create
+      // that queue, even if its name is misspelled. The cancellation would then be confirmed, and the real queue would still run the job.
       if (body.isProvisional) throw cancelWithoutQueueError(body.groupId)
       await shareGroups.reset(body.groupId, body.partitions, { protocol: 'native', permissions })
       return { body: {} }
@@ -176,6 +182,7 @@ function addPeerHandlers(
   router.handle(listShareTopics, async ({ body }) => ({
     body: { topics: await shareGroups.topicsOf(body.groupId) },
   }))
+  // A leader loads the state before it serves a share partition. That begins a new state epoch, which fences the writes of earlier loads.
   router.handle(loadShareState, async ({ body }) => ({
     body: await shareGroups.loadState(body.groupId, body),
   }))
@@ -188,6 +195,8 @@ function addPeerHandlers(
     }
     const results = body.writes.map((write) =>
       shareGroups.writeState(write.groupId, write).then(
+        // This `policy` is not the imported function, but the queue's current settings for the topic. If the queue has a rate limit or a
+        // concurrency limit, each delivery needs a permit, and `grant` has the leader's new permits.
         ({ policy, grant }) => ({ error: null, policy, grant }),
         (error: unknown) => {
           if (!(error instanceof VltavaError)) throw error

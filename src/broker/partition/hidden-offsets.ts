@@ -1,6 +1,11 @@
-// Counts and skips the *hidden* offsets, which carry no record for a consumer: transaction markers, and records that were aborted,
-// compacted away or erased. No index has their number, so the batches are read where such gaps may be, within a budget. Offsets that were
-// not read count as records. `scanHiddenOffsets` counts them in a range, and `walkRecords` moves by a number of records.
+// Not every offset of a log has a record for a consumer, and no index says how many lack one. The two tools here read batches to find out,
+// only where the log may have such offsets, and within a budget of bytes. Offsets that were not read count as records.
+//
+// - The *scan* (`scanHiddenOffsets`) counts the *hidden* offsets of a range: those of transaction markers, aborted batches and empty
+//   batches. With `countsErased`, it adds those of erased records, unless the topic is compacted. It does not look for the gaps that
+//   compaction leaves, so most of those count as records.
+// - The *walk* (`walkRecords`) moves by a number of records, and counts only those that a consumer gets. So it skips the hidden offsets,
+//   and also every gap that compaction or an erasure has left.
 //
 // An *erasure* removes the earlier records of a key on request (ADR 100). A `Replica` reads a partition's log in one *role*, as its leader
 // or as a follower, and `hasEnded` once that role is over. `waitsForStore` lets its reads wait for records that are only in the object
@@ -58,14 +63,17 @@ export class ScanQueue {
 }
 
 /**
- * False if no scan is needed: every aborted record precedes a marker, and the last marker lies before the offset. The markers of records
- * that are only in the object store are unknown, so those records are scanned.
+ * Whether there may be transaction markers or aborted records from the offset on. Every aborted record precedes a marker, so there are none
+ * after the last marker. The markers of records that are only in the object store are unknown, so those records may always have some.
  */
 export function mayHideOffsetsFrom({ log }: Pick<Replica, 'log'>, offset: Offset): boolean {
   return offset <= log.transactions.lastMarkerOffset || hasOnlyRemoteFrom(log, offset)
 }
 
-/** Whether erased records may have left gaps from the offset on. Without compaction, only erasures and accepted losses leave gaps. */
+/**
+ * Whether erased records may have left gaps from the offset on. Despite its name, `compactedBelow` is the offset below which records may
+ * have been removed for any reason, and an erasure raises it too. On a compacted topic, where it cannot tell the two apart, this is false.
+ */
 export function mayHaveErasedFrom({ log }: Pick<Replica, 'log'>, offset: Offset): boolean {
   return offset < log.compaction.compactedBelow && !log.compaction.isEnabled
 }
@@ -181,35 +189,40 @@ class Walker {
   }
 
   /**
-   * A log can only be read forward, so this counts one range after the other, each before the last. The ranges double, which crosses a gap
-   * of any length in few steps. The first is a single batch, so that even a small budget makes progress.
+   * A log can only be read forward, so this steps back one range of offsets at a time, and counts each range's records with `forward`. The
+   * first range is a single batch, so that even a small budget makes progress. Each further one is twice as long, which crosses a gap of
+   * any length in few steps. But after a range that had records, the next has at most as many offsets as records are still needed.
    */
   async backward(): Promise<Walked> {
     const { fromOffset, untilOffset, count } = this.#walk
-    // `records` were counted from `endOffset` to `fromOffset`. The next range has the `span` offsets before `endOffset`.
-    let [endOffset, records, span] = [fromOffset, 0, 1]
+    // So far, `records` were counted from `endOffset` to `fromOffset`. The next range has the `rangeSize` offsets before `endOffset`.
+    let [endOffset, records, rangeSize] = [fromOffset, 0, 1]
     for (;;) {
       const lowest = Math.max(untilOffset, this.#replica.log.logStartOffset)
-      const missing = count - records
-      if (endOffset - missing <= lowest) return { offset: lowest, records, isComplete: true }
-      if (missing === 0 || !mayHaveGapsFrom(this.#replica, endOffset - missing))
-        return { offset: endOffset - missing, records: count, isComplete: true }
-      const limit = span > missing ? missing + SURPLUS_RECORDS_MAX : Number.POSITIVE_INFINITY
-      const range = await this.forward(Math.max(lowest, endOffset - span), endOffset, limit, lowest)
+      const stillNeeded = count - records
+      // The walk must go back at least one offset for each record that it still needs, and exactly one if the log has no gaps there.
+      if (endOffset - stillNeeded <= lowest) return { offset: lowest, records, isComplete: true }
+      if (stillNeeded === 0 || !mayHaveGapsFrom(this.#replica, endOffset - stillNeeded))
+        return { offset: endOffset - stillNeeded, records: count, isComplete: true }
+      // A range that has grown while crossing a gap may reach into far more records than are needed, so its count is cut off.
+      const giveUpAt = rangeSize > stillNeeded ? stillNeeded + SURPLUS_RECORDS_MAX : Number.POSITIVE_INFINITY
+      const range = await this.forward(Math.max(lowest, endOffset - rangeSize), endOffset, giveUpAt, lowest)
       if (!range.isComplete) return { offset: endOffset, records, isComplete: false }
-      // A range with far too many records is tried again shorter, and one with too few is added. Otherwise the result lies within it.
-      if (range.records === limit) span = missing
-      else if (range.records < missing) {
+      // A range whose count was cut off is tried again shorter. One with too few records is added, and the walk goes on before it.
+      if (range.records === giveUpAt) rangeSize = stillNeeded
+      else if (range.records < stillNeeded) {
         endOffset = range.startOffset
         records += range.records
-        span = range.records === 0 ? 2 * span : Math.min(2 * span, count - records)
+        rangeSize = range.records === 0 ? 2 * rangeSize : Math.min(2 * rangeSize, count - records)
       } else {
-        // The range was just read within the budget, so reading it again at most doubles the cost.
+        // The result lies in this range: read it again, past the surplus records and then one more, which is the wanted one. For example,
+        // if it has records at 10, 12, 15, 16 and 19, and 2 are needed, pass 5 - 2 + 1 = 4. That ends at 17, just after the result, 16.
+        // The budget is lifted, because the range was just read within it, so this at most doubles the cost.
         const bytesLeft = this.#bytesLeft
         this.#bytesLeft = Number.POSITIVE_INFINITY
-        const first = await this.forward(range.startOffset, endOffset, range.records - missing + 1)
+        const found = await this.forward(range.startOffset, endOffset, range.records - stillNeeded + 1)
         if (this.#replica.log.logStartOffset <= range.startOffset)
-          return { offset: first.offset - 1, records: count, isComplete: true }
+          return { offset: found.offset - 1, records: count, isComplete: true }
         // Retention has shortened the range, so its count is out of date.
         this.#bytesLeft = bytesLeft
       }

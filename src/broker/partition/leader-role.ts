@@ -55,14 +55,16 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   /** The acks=1 requests that wait for the leader's fsync. Created lazily, because most partitions never have one. */
   #pendingFlushes: PendingAcks | null = null
   #verificationGuards: VerificationGuards | null = null
+  /** What all partitions of this broker share, such as the clock, the settings, and the sender of ISR changes. */
   readonly #context: RoleContext
+  /** The Partition that has this role. It outlasts the role, owns the log and the waiting fetches, and passes its ticks on to the role. */
   readonly #host: RoleHost
   #limits: TopicLimits
   /** The last seen committed ISR. Each change creates a new array, so `===` detects it. */
   #isr: readonly NodeId[]
   #hasEnded = false
 
-  /** The log must have begun the leader epoch of the target's image. */
+  /** @param target what the newest metadata says about the partition. The log must have begun the leader epoch of its `image`. */
   constructor(context: RoleContext, host: RoleHost, highWatermark: Offset, target: PartitionTargetState) {
     const { environment, settings, nodeId, followerLiveness } = context
     const { image, brokers, brokerEpoch, limits } = target
@@ -79,10 +81,13 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
       observers: image.observers,
       isr: image.isr,
       elr: image.elr,
+      // Whether the ISR is known to have fsynced every committed record. A flush.messages above 1 clears this flag.
       synced: image.synced,
       brokers,
       minInsyncReplicas: limits.minInsyncReplicas,
       flushMessages: limits.flushMessages,
+      // An unclean election or a forced recovery may give up committed records. A follower that has not been in the ISR since may discard
+      // such records of the leader epochs below this one. It is -1 for a follower that may discard none.
       discardableBelowEpochOf: (replicaId) => discardableBelowEpoch(image, replicaId),
       logStartOffset: log.logStartOffset,
       logEndOffset: log.logEndOffset,
@@ -226,16 +231,20 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     const { cpu, clock } = this.#context.environment
     const arrivalMs = Math.floor(clock.wallMs())
     if (usesLogAppendTime(this.#limits)) stampLogAppendTime(batches, arrivalMs, cpu)
-    // The mode tells the log what the response waits for: the write ('ack-on-write') or the fsync (the other two). With 'replicate-first',
-    // followers can also fetch a batch while its write is in flight. A leader that is alone in the ISR does not use that mode. If
-    // flush.messages were raised meanwhile, the commit would need no fsync, and would include a batch that is not written yet.
-    const modeForAll = this.#isr.length > 1 ? 'replicate-first' : 'ack-on-flush'
+    // The mode tells the log what the response waits for:
+    // - 'ack-on-write': at most the write. This is for acks=0, and normally for acks=1.
+    // - 'replicate-first': the fsync, and followers may fetch the batch before its write has ended. This is for acks=all.
+    // - 'ack-on-flush': the fsync, and nobody reads the batch before it is written. This is for a leader that is alone in the ISR, with
+    //   acks=all, or with acks=1 if its own fsync commits the records (see `holdUntilReadable`).
+    // A lone leader must not use 'replicate-first', which makes a batch readable early. If flush.messages were raised above 1 during the
+    // write, a commit would need neither an fsync nor a follower, and so would include a batch that is not written yet.
+    const flushMode = this.#isr.length > 1 ? 'replicate-first' : 'ack-on-flush'
     const awaitsFlush = acks === -1 || (acks === 1 && this.stateMachine.commitsOnOwnFlush)
     return this.log.appendAsLeader(batches, this.leaderEpoch, {
       isPipelined,
       transactionVersion,
       arrivalMs,
-      mode: awaitsFlush ? modeForAll : 'ack-on-write',
+      mode: awaitsFlush ? flushMode : 'ack-on-write',
     })
   }
 
@@ -299,6 +308,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   apply(update: LeaderUpdate): void {
     if (this.#hasEnded) return
     const { lagCheck, isrProposer } = this.#context
+    // Any event may have left a follower behind, so have the broker's lag timer call `tick` on each of its rounds until `isIdle` is true.
     lagCheck.tickUntilIdle(this.#host)
     if (!this.pendingDeletions.isEmpty) this.#releaseDeletions()
     if (update.highWatermarkAdvanced) {
@@ -311,10 +321,15 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     if (update.isrProposal !== null) isrProposer.propose(this, update.isrProposal)
   }
 
+  /** Whether `tick` has nothing to do until the next event: the followers are caught up in the ISR, and no ISR change is due or open. */
   get isIdle(): boolean {
     return this.stateMachine.isIdle
   }
 
+  /**
+   * Proposes the ISR changes that are due, such as removing a follower that lags. The broker's timer (`lagCheck`) calls it through the
+   * host: on every round while the partition is not idle, and only now and then while it is.
+   */
   tick(): void {
     this.#context.followerLiveness.reportIfAnySilent(this.stateMachine.replicasBlockingCommit)
     this.apply(this.stateMachine.tick(this.#nowMs()))
@@ -414,6 +429,11 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   }
 }
 
+/**
+ * This partition's number and the topic's partition count, if the leader must refuse keys that belong in another partition; otherwise null.
+ * A key index looks for a key in one partition only. `keyPartition` is set once the topic has such an index. `keyCheck` has the same two
+ * numbers earlier, in the last phase of the check that an existing topic must pass to get one.
+ */
 export function enforcedKeyPartition({ keyPartition, keyCheck }: TopicLimits): KeyPartition | null {
   return keyPartition ?? keyCheck ?? null
 }

@@ -41,7 +41,7 @@ export interface HistoryFile {
   readonly tornLine: number | null
 }
 
-/** A streaming parser, so that the whole file never has to be in memory. */
+/** Parses a file piece by piece. Of the text it keeps only the current line, but every parsed event stays in memory, for `finish`. */
 export class HistoryParser {
   readonly #allowTornTail: boolean
   readonly #orderValidator = new EventOrderValidator()

@@ -1,8 +1,12 @@
 // Derives the entries of a key index from record batches, and adds them to the tail, the part of the index that is in memory (ADR 88).
 //
-// A record gets an entry for its key. The first record of an item, which is the batch of one `append`, also gets an entry for the item's
-// id, and one for its send id if it has one. A send id tells the retry of a send from a later send that uses the same id again. An erasure
-// marker has a key and an id but no send id, and gets two further entries by which erasures are found.
+// An entry maps a hash to a record's offset. Every record with a key gets an entry under the hash of that key. Some records get more:
+//
+// - Besides produce requests, a broker takes `append` requests, whose writes can have a condition. Each write is one batch, called an
+//   *item*, and has an id in a header of its first record, by which the leader recognizes a repetition. That record gets an entry for the
+//   id, and one for its *send id* if it has one. A send id tells the retry of a send from a later send that uses the same id again.
+// - An *erasure marker* is a tombstone that makes every replica remove the earlier records of its key. It has a key and an id but no send
+//   id, and gets two further entries, by which erasures are found.
 //
 // `findMisplacedKey` is the check that an existing topic must pass before it gets a key index.
 import { fromByteString } from '../../base/bytes.ts'
@@ -90,8 +94,11 @@ function indexRecords(batch: Uint8Array, cursor: RecordCursor, target: IndexTarg
     const id = itemIdOf(batch, cursor)
     if (key === null && id === null) continue
     const sizeBytes = recordEnd - recordPosition
-    // The extent says where the record lies within its batch. A record of a compressed batch has none.
+    // The extent says where the record lies within its batch, so that a lookup can read just the batch header and this record. A record
+    // of a compressed batch has none.
     const extent = cursor.bytes === batch ? packExtent(recordPosition, sizeBytes) : NO_EXTENT
+    // The batch's own CRC cannot verify such a partial read, so the lookup compares it with this checksum (`verifyExtent`). Continuing from
+    // `headerChecksum` makes it cover both parts that are read. If it differs, as after compaction, the lookup reads the whole batch.
     const checksum =
       extent === NO_EXTENT
         ? 0
@@ -109,6 +116,8 @@ function indexRecords(batch: Uint8Array, cursor: RecordCursor, target: IndexTarg
       tail.add(idHash, entry)
       if (sendId !== null) tail.add(hasher.ofId(idHash, sliceOf(sendId)), entry)
     }
+    // `erasureHash(key)` finds the markers of one key without a walk through its other records. The fixed hash ANY_ERASURE lists the
+    // markers of all keys, and so also tells whether the tombstone at some offset is a marker.
     if (isErasure && key !== null) for (const hash of [erasureHash(key), ANY_ERASURE]) tail.add(hash, entry)
   }
   return true
@@ -120,8 +129,10 @@ export function hasSpace({ tail, entriesMax }: Pick<IndexTarget, 'tail' | 'entri
 }
 
 /**
- * The id of the cursor's record if that record begins an item; otherwise null. A copy that a mirror or a replay has produced may have the
- * id's header, but is no item, and so has no id (KEY-15).
+ * The id of the cursor's record if that record begins an item; otherwise null. The id's header alone does not prove that: a mirror, or the
+ * replay of a dead letter, produces copies with the same header, which must not count as repetitions. So the batch must also look like an
+ * item, which never has a producer id, and which the leader always stamps with LogAppendTime. A producer may not set that attribute. A
+ * produced batch gets it only on a topic with message.timestamp.type=LogAppendTime, and then differs only if it has a producer id.
  */
 export function itemIdOf(batch: Uint8Array, cursor: RecordCursor): Uint8Array | null {
   const isItem =

@@ -1,6 +1,13 @@
-// Adapts a typed handler and its callbacks to a queue consumer, which knows only raw records. A `Deliver` function decodes one record and
-// calls the handler. Its `raw` is the record as fetched, and `source` is the same object unless the record is a *replay*: a dead letter
-// that was sent back for another try. Then `source` describes the original.
+// Adapts a typed handler and its callbacks to a queue consumer, which knows only raw records. A *job* is a record of a queue.
+//
+// A `Deliver` function takes `(original, raw, context)`, decodes the record, and calls the handler:
+// - `raw` is the record as fetched. It may be a *replay*: the copy of a failed job that was sent to a retry topic for another try.
+// - `original` comes from `originalRecord`. For a replay, that builds a new object with the topic, partition and offset that the job first
+//   had. For any other record it returns `raw` itself, so `original !== raw` is the test for a replay.
+// - `context` is a `Delivery`: one attempt at the job by this worker, with the job's lock, an abort signal, and a way to cancel it.
+//
+// An *erasure* removes the records of a key on request. A replay is a copy in another topic, so the worker must ask whether its original
+// has been erased.
 import { isPromiseLike } from '../../../base/async/promises.ts'
 import type { Timer } from '../../../base/clock.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
@@ -66,7 +73,8 @@ export function toQueueCallbacks(
 ): Pick<QueueConsumerOptions, 'handler' | 'onFailure' | 'onAcknowledged'> {
   const { client, options } = workers[0]!
   const { group, onAcknowledged } = options
-  // A route exists for each subscribed topic, including the retry topics. Its `source` is a name: the topic to which the jobs were sent.
+  // Each subscribed topic has a route. Its `source` names the topic to which the jobs were sent: the topic itself or, for a retry topic,
+  // the one whose replays it holds. `priority` is the index of that source among the worker's topics.
   const routes = new Map(
     options.consumer.topics.map(({ topic, priority }) => {
       const deliver = createQueueDeliver(workers[priority]!, handler, resultWriter)
@@ -110,45 +118,50 @@ export function toQueueCallbacks(
 }
 
 /**
- * With the option `results`, the handler's progress and result are written to the results topic. A replay whose key could be erased runs
- * under a `ReplayWatch`, which cancels the handler if the original is erased meanwhile.
+ * Returns the function that the consumer's handler calls for each record of a topic. That function chooses `runWatched` for a replay whose
+ * original could be erased, and `runPlain` for any other record. Both then call, in this order:
+ * 1. the function from `createDeliver`, which skips a replay that is erased already, and decodes the record;
+ * 2. with the option `results`, the wrapper of `resultWriter`, which stores the handler's progress and result in the results topic;
+ * 3. only in `runWatched`, the wrapper of a `ReplayWatch`, which cancels the job if the original is erased while the handler runs;
+ * 4. the application's handler.
  */
 function createQueueDeliver(
   worker: WorkerContext<ResolvedQueueWorkerOptions>,
   handler: WorkerHandler<unknown, unknown>,
   resultWriter: ResultWriter | null,
 ): Deliver {
-  const deliverTo = (inner: WorkerHandler<unknown, unknown>): Deliver =>
+  // Puts steps 1 and 2 before `inner`. The wrapper of step 2 belongs to one delivery, so with it both steps are built for each record.
+  const adaptHandler = (inner: WorkerHandler<unknown, unknown>): Deliver =>
     resultWriter === null
       ? createDeliver(worker, inner, { isQueue: true })
-      : (source, raw, context) =>
-          createDeliver(worker, resultWriter.wrap(inner, source, context as Delivery), { isQueue: true })(
-            source,
+      : (original, raw, context) =>
+          createDeliver(worker, resultWriter.wrap(inner, original, context as Delivery), { isQueue: true })(
+            original,
             raw,
             context,
           )
   const client = worker.client.context
-  const deliver = deliverTo(handler)
-  const deliverReplay: Deliver = async (source, raw, context) => {
-    const watch = new ReplayWatch(client, source.topic, context as Delivery)
+  const runPlain = adaptHandler(handler)
+  const runWatched: Deliver = async (original, raw, context) => {
+    const watch = new ReplayWatch(client, original.topic, context as Delivery)
     try {
-      await deliverTo(watch.wrap(handler, { storesResult: resultWriter !== null }))(source, raw, context)
+      await adaptHandler(watch.wrap(handler, { storesResult: resultWriter !== null }))(original, raw, context)
     } finally {
       watch.stop()
     }
   }
-  return (source, raw, context) =>
-    (source !== raw && mayBeErased(client, source.topic, [raw]) ? deliverReplay : deliver)(
-      source,
+  return (original, raw, context) =>
+    (original !== raw && mayBeErased(client, original.topic, [raw]) ? runWatched : runPlain)(
+      original,
       raw,
       context,
     )
 }
 
 /**
- * Cancels the running handler of a replay if the original record, its source, is erased meanwhile (ADR 117). The leader of the retry topic
- * does not learn of the erasure, so it cannot notify the worker, and the worker polls instead. The cancelled job returns to the queue
- * without losing an attempt. The check before its next attempt (replay-check.ts) then finishes it without calling the handler.
+ * Cancels the running handler of a replay if the original record is erased meanwhile (ADR 117). The leader of the retry topic does not
+ * learn of the erasure, so it cannot notify the worker, and the worker polls instead. The cancelled job returns to the queue without losing
+ * an attempt. The check before its next attempt (replay-check.ts) then finishes it without calling the handler.
  */
 class ReplayWatch {
   readonly #context: ClientContext
@@ -197,7 +210,7 @@ class ReplayWatch {
     })
   }
 
-  /** Waits out an outage of the source for as long as the job is locked, because giving up would run the handler again. */
+  /** Waits out an outage of the source topic for as long as the job is locked, because giving up would run the handler again. */
   async #checkUntilKnown(): Promise<void> {
     const { backoffSleeper, settings, environment } = this.#context
     for (let failures = 1; !this.#isStopped && !(await this.#check()); failures++) {
@@ -206,7 +219,7 @@ class ReplayWatch {
     }
   }
 
-  /** Resolves to whether the source has responded. */
+  /** Cancels the job if its original is erased. Resolves to false if the brokers could not tell. */
   async #check(): Promise<boolean> {
     const erased = await isErased(this.#context, this.#sourceTopic, this.#delivery.record).catch(() => null)
     if (erased === true) this.#delivery.cancel()

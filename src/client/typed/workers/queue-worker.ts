@@ -129,7 +129,10 @@ export class QueueWorker {
   }
 }
 
-/** @param formats the most urgent topic first */
+/**
+ * Builds the consumer of a worker, which first runs `prepare`, and then joins the queue `group`.
+ * @param formats the name and the codecs of each topic, the most urgent topic first
+ */
 export function startQueueWorker(
   client: TopicClient,
   formats: readonly TopicFormat[],
@@ -143,6 +146,8 @@ export function startQueueWorker(
     group,
     options as QueueWorkerOptions<unknown, unknown, unknown>,
   )
+  // With the option `results`, a ResultWriter stores the progress and the return value of each handler call in a results topic. An error
+  // that would keep every job from storing its result stops the worker.
   const resultWriter =
     resolved.results && new ResultWriter(context, resolved, (error) => consumer.fail(error))
   const callbacks = toQueueCallbacks(
@@ -150,15 +155,18 @@ export function startQueueWorker(
     requireHandler(handler, 'work'),
     resultWriter,
   )
-  // The consumer runs `prepare` before it joins. `stored` has the topics that the queue reads already, with their policies. `plan` merges
-  // those with the worker's options into the `terms`, the subscriptions and options that the worker joins with. Its `sources` are the
-  // worker's topics. Their `failureTopics` are the dead-letter topic, and the retry topic to which a replay copies the dead letters.
-  // `prepare` runs again after a forced recovery, and must then create the same topics that the worker has joined with.
+  // The topics that the queue already reads, each with the settings that the queue has stored for it, such as its dead-letter topic.
   let stored: ReadonlyMap<string, StoredTopic> | undefined
+  // Creates the topics that the worker needs. It runs again after an operator's *forced recovery*, which rebuilds the cluster from one
+  // surviving node, and so may lose those topics.
   const prepare = async (signal: AbortSignal): Promise<QueueTerms> => {
     if (resultWriter !== null) await resultWriter.checkTopic(signal)
+    // Fetch this only once, so that a later run creates the same topics that the worker has joined with.
     stored ??= await fetchStoredTopics(context, group, signal)
+    // `plan` merges the worker's options with the stored settings. `terms` are the subscriptions and options that the worker joins with.
     const { sources, ...terms } = resolved.plan(stored)
+    // `sources` has an entry for each topic of the worker. Its `failureTopics` are the dead-letter topic, for jobs that have failed for
+    // good, and the retry topic, to which those can be sent back. They are null if such jobs are discarded.
     for (const { topic, failureTopics } of sources) {
       await createFailureTopics(context, failureTopics, { signal, isQueue: true })
       // A warning must neither delay nor stop the worker, which reports an outage itself.
@@ -178,10 +186,13 @@ export function startQueueWorker(
           ...resolved.consumer,
           ...callbacks,
           prepare,
-          // An erasure marker is a tombstone. If no topic passes tombstones to the handler, the leaders need not deliver the markers.
+          // A tombstone is a record without a value. An *erasure marker* is a special tombstone, which also removes the earlier records of
+          // its key. The handler gets neither unless its topic has `tombstones`, so if no topic has, the leaders need not deliver markers.
           skipsErasures: formats.every(({ tombstones }) => !tombstones),
           resultsOutage: () => resultWriter?.outage ?? null,
         },
+        // All workers of the client share this gate. A job that may have crashed a process runs its last attempt alone, as far as
+        // possible, so that another crash does not use up the last attempts of other jobs.
         client.lastAttemptGate,
       ),
   )

@@ -1,9 +1,12 @@
 // The requests with which brokers make sure that the whole cluster uses one object store and owns its prefix there, and with which they
 // record in the metadata what the store holds.
 //
-// A copy of a cluster has the same prefix, so only the cluster with the latest claim may change the store. A claim is an object with a
-// rising generation number, and a rival is a claim of another cluster. A cluster that is sure to be the original makes a firm claim.
-// Otherwise its claim is tentative, and its collector, which deletes unreferenced objects, waits so that a rival has time to appear.
+// A copy of a cluster has the same prefix, so only the cluster with the latest *claim* may change the store. A claim is an object with a
+// rising generation number, and a *rival* is a claim of another cluster. The kind of a claim decides whether the cluster's *collector* may
+// delete the objects that the metadata does not name:
+// - `firm`: the cluster is sure to be the original. Deletions are allowed.
+// - `tentative`: it is not sure. Deletions are suspended, so that a rival has time to appear, until a firm claim follows.
+// - `takeover`: an operator gives the store to this cluster despite any rival. Deletions are suspended, and a running wait starts over.
 import { list, nullable, oneOf, struct, text, union } from '../../../base/schema.ts'
 import { metadataOffsetSchema, nodeIdSchema } from '../../../model/id-schemas.ts'
 import { REMOTE_LOG_COMMITS_MAX } from '../../../model/object-storage/object-limits.ts'
@@ -60,6 +63,8 @@ export const reportDamage = defineApi({
   servedBy: 'controller',
   doc: 'Records what a broker has found out about objects in the store. A report that adds nothing does nothing.',
   request: struct({
+    // One of: objects are missing or corrupt; a leader has examined such offsets and repaired what it could, or is to try again; a backup
+    // was checked; a check of the store is requested, or has ended.
     /** What the broker has found or done. */
     report: damageReportSchema,
   }),
@@ -127,10 +132,16 @@ export const claimObjectStore = defineApi({
       propose: struct({
         /** Random. */
         token: claimTokenSchema,
+        // The top of this file lists the three kinds and their effects.
         /** What the claim does once it is confirmed. */
         kind: claimKindSchema,
+        // The broker finds this by listing the claims in the store, including rivals. The controller gives the new claim a generation
+        // above both this one and all that the metadata knows.
         /** The highest generation in the store. */
         above: claimGenerationSchema,
+        // The metadata has a field of this name: the generation at which deletions were suspended, or null while they are allowed. The
+        // broker sends the value that it has read. If a new wait has begun since, the controller makes a firm proposal tentative, so that
+        // a decision from outdated metadata cannot end that wait.
         /**
          * The generation since which the ownership has been tentative, as the broker saw it; null if it is firm. A firm claim ends that
          * wait.
@@ -146,6 +157,8 @@ export const claimObjectStore = defineApi({
         brokerId: nodeIdSchema,
         /** Where that broker runs. */
         site: brokerSiteSchema,
+        // After a takeover, for example, such objects may be the only copy of what another cluster has uploaded. 'keep' protects those
+        // that exist now from the collector, and 'delete' lifts any such protection. 'unchanged' neither adds nor lifts one.
         /** What the collector does with the objects that the metadata does not name now. */
         unknownObjects: oneOf(['unchanged', 'keep', 'delete']),
       }),
