@@ -99,8 +99,10 @@ export class CommittedLog {
   }
 
   /**
-   * The offset of the first retained entry in this range that has records; undefined if there is none. A broker may have applied empty
-   * entries at these offsets, which this controller has lost with an old copy of its disk, and has filled with records since.
+   * The offset of the first retained entry in this range that has records; undefined if there is none.
+   *
+   * The caller passes the offsets at which a broker last got empty entries. A controller that was started on an old copy of its disk may
+   * have lost those entries, and reused their offsets for records. The broker has missed these records, so its fetch must go back to them.
    */
   firstWithRecords(fromOffset: MetadataOffset, endOffset: MetadataOffset): MetadataOffset | undefined {
     for (let offset = Math.max(fromOffset, this.#startOffset); offset < endOffset; offset++)
@@ -108,7 +110,10 @@ export class CommittedLog {
     return undefined
   }
 
-  /** Resolves when the log reaches the offset, on timeout, or on `wakeWaitingFetches`. */
+  /**
+   * Resolves at once if the log has reached the offset. Otherwise only the timeout or `wakeWaitingFetches` ends the wait; `append` does
+   * not. The controller calls `wakeWaitingFetches` after it has applied entries or a snapshot, and when it steps down.
+   */
   waitForEntries(fromOffset: MetadataOffset, maxWaitMs: number): Promise<void> {
     if (this.lastOffset >= fromOffset || maxWaitMs === 0) return Promise.resolve()
     if (this.#waitingFetches.pendingSleepCount >= WAITING_FETCHES_MAX) {

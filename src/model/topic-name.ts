@@ -18,7 +18,7 @@ const KAFKA_INTERNAL_TOPICS: readonly string[] = [
   '__cluster_metadata',
 ]
 
-/** Whether the name is reserved for a topic that only brokers create and write. */
+/** Whether the name is reserved for an internal topic. Only brokers create these topics, and clients produce only to `TIMERS_TOPIC`. */
 export function isInternalTopicName(name: string): boolean {
   return KAFKA_INTERNAL_TOPICS.includes(name) || name.startsWith('__vltava')
 }

@@ -50,8 +50,12 @@ export function addQueueHandlers(
 
 function addMemberHandlers(router: AuthorizingRouter, groups: GroupCoordinator): void {
   const { shareGroups } = groups
+  // The coordinator watches each member's connection for its close, and compares handles with `===` to see whether the member has a new
+  // one. So each connection keeps one handle. With a new handle for each heartbeat, it would unsubscribe and subscribe again every time.
   const memberConnections = new WeakMap<Connection, MemberConnection>()
-  // Only the handler knows which topics a request connects to a dead-letter topic, so it checks those itself.
+  // Dead-letter topics are checked twice. The access policy requires that the caller may produce to each one that the request names. But
+  // the one in effect may also come from the group's config. So `shareGroups.queueHeartbeat` gets the `permissions`: whenever a topic gets
+  // a new dead-letter topic, it checks that the caller may read the former and write to the latter.
   router.handle(
     queueHeartbeat,
     policy(ACTIONS.consumeInGroup, ({ body, check, permissions, serve }) => {
@@ -99,6 +103,7 @@ function addAdminHandlers(router: AuthorizingRouter, groups: GroupCoordinator): 
       },
     })),
     async ({ body }) => {
+      // `body.partition` is a partition of `__consumer_offsets` that this broker leads. Only the queues stored in it are listed.
       const queues = (await groups.listShareGroups(body.partition)).map((queue) => ({
         ...queue,
         isPaused: shareGroups.switchesOf(queue.groupId).isPaused || undefined,

@@ -46,11 +46,19 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   readonly kind = 'leader'
   readonly stateMachine: PartitionLeader
   readonly log: PartitionLog
-  /** A leader never truncates its log. */
+  /** Reads compare this count before and after they wait, to notice a truncation. It stays 0, because a leader never truncates its log. */
   readonly truncations = 0
+  /**
+   * What waits for the high watermark. The waiters add themselves: acks=all produces (produce-handler.ts), appends by key (append-flow.ts),
+   * and the broker's coordinators and transaction markers (`whenOffsetCommitted` in shard-loader.ts). `apply` completes them.
+   */
   readonly pendingAcks = new PendingAcks()
+  /** The DeleteRecords requests that wait for the ISR to delete the records too. delete-records.ts adds them; `apply` completes them. */
   readonly pendingDeletions: PendingDeletions
-  /** The records' arrival times, for retention, as each follower was last sent them. A change creates a new array, so `===` detects it. */
+  /**
+   * The records' arrival times, for retention, as each follower was last sent them. Only follower-fetch.ts fills and reads this, to send
+   * them again after a change. A change creates a new array, so `===` detects it.
+   */
   readonly sentArrivals = new Map<NodeId, readonly ArrivalMark[]>()
   /** The acks=1 requests that wait for the leader's fsync. Created lazily, because most partitions never have one. */
   #pendingFlushes: PendingAcks | null = null
@@ -261,11 +269,12 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     return true
   }
 
-  /** Called when the records below the offset can be read, which may be before their write has ended. `flushed` follows their fsync. */
+  /** The log calls this, through the host, once the records below the offset can be read. That may be before their write has ended. */
   logEndMoved(endOffset: Offset): void {
     this.apply(this.stateMachine.onLogAppended(endOffset, this.#nowMs()))
   }
 
+  /** The log calls this, through the host, once the records below the offset are fsynced. */
   flushed(endOffset: Offset): void {
     this.apply(this.stateMachine.flushed(endOffset))
     this.#pendingFlushes?.release(endOffset)

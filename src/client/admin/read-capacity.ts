@@ -12,6 +12,10 @@ import { queryBroker } from './admin-call.ts'
 import type { BrokerStats } from './cluster-summary-admin.ts'
 import type { OngoingReassignment } from './reassign-calls.ts'
 
+/**
+ * The `bytes` on one broker's disk of one replica. If `partition` is null, the row instead sums the partitions of `topic` that the broker
+ * leads. `partitions` is the number of logs in the row.
+ */
 type LogRow = ResponseOf<typeof surveyLogs>['logs'][number]
 
 interface Capacity {
@@ -34,12 +38,13 @@ export async function readCapacity(
   const running = brokers.filter(({ fenced, isStandby }) => !fenced && !isStandby)
   await Promise.all(
     running.map(async (broker) => {
-      const [own, sizes] = await Promise.all([
+      // `everyReplica` asks for one row for each replica on the broker, followers included, instead of one sum for each topic.
+      const [brokerStats, sizes] = await Promise.all([
         queryBroker(call, broker, surveyBroker, {}),
         queryBroker(call, broker, surveyLogs, { topic: null, everyReplica: true }),
       ])
-      if (own instanceof VltavaError) failures.set(broker.brokerId, own)
-      else stats.set(broker.brokerId, own)
+      if (brokerStats instanceof VltavaError) failures.set(broker.brokerId, brokerStats)
+      else stats.set(broker.brokerId, brokerStats)
       if (sizes instanceof VltavaError) failures.set(broker.brokerId, sizes)
       else logs.set(broker.brokerId, sizes.logs)
     }),

@@ -13,6 +13,8 @@ import type { RetryState } from '../cluster/retry.ts'
 import type { ConsumerRecord, TopicPartition } from '../common/records.ts'
 import type { PartitionState } from '../consumer/subscription-state.ts'
 
+// `StartPosition` is the type of a consumer's `from` option, in ../cluster/start-position.ts. By its rule, the leader epoch is that of the
+// record before or at the offset, or -1 if unknown. A consumer that starts from this position uses it to detect a truncated log.
 /** The next offset to process in a partition, with a leader epoch as described in StartPosition. */
 export interface TopicPosition extends TopicPartition, EpochPosition {}
 

@@ -45,7 +45,7 @@ export class ReaderConsumer implements BatchSource {
       if (batch === undefined) {
         if (fetcher.failure !== null) throw fetcher.failure
         const progress = this.#notifier.next()
-        // With `true`, it sends fetches too. With `false`, as after each response, it sends only the lookups of offsets.
+        // `true` asks for records, besides any offset lookups that are due. Only this call does, so nothing is fetched ahead of the loop.
         fetcher.sendRequests(true)
         await progress
       } else if (!batch.state.isPaused) {
@@ -62,6 +62,7 @@ export class ReaderConsumer implements BatchSource {
     await abort.step(() => this.positions())
   }
 
+  /** Waits until each partition's start offset is known. The first `#start` sets off the lookups, and each response wakes this wait. */
   async positions(): Promise<ReadonlyMap<PartitionIndex, Offset>> {
     let states: ReaderPartition[] = []
     let missing: ReaderPartition | undefined
@@ -106,7 +107,10 @@ export class ReaderConsumer implements BatchSource {
     })
   }
 
-  /** Finds the end offsets with a second, short-lived consumer that starts each partition at its end. */
+  /**
+   * Finds the end offsets with a second, short-lived consumer. `isEndLookup` makes its fetcher start each partition at 'end', whatever
+   * `from` says. `positions()` then waits for those lookups, whose responses the fetcher keeps in `ends`.
+   */
   async #lookUpEnds(
     options: Partial<ResolvedReaderConsumerOptions>,
   ): Promise<ReadonlyMap<PartitionIndex, PartitionEnd>> {
@@ -139,6 +143,10 @@ export class ReaderConsumer implements BatchSource {
     this.#context.consumers.delete(this)
   }
 
+  /**
+   * Creates the fetcher on first use, which at once requests the topic's metadata. It calls back after each metadata update, response or
+   * failure. `sendRequests(false)` then sends the offset lookups that are due, including the first ones, but no fetches.
+   */
   #start(): ReaderFetcher {
     this.#fetcher ??= new ReaderFetcher(this.#context, this.#options, () => {
       this.#fetcher!.sendRequests(false)
@@ -186,8 +194,9 @@ export class ReaderConsumer implements BatchSource {
 
 /** Moves the partition's position past the batch. */
 function advance({ state: { position }, leaderEpoch, firstOffset, nextOffset }: BufferedBatch): void {
-  // All records delivered from `epochStartOffset` on have the position's leader epoch. If a new leader lacks that epoch, the fetcher goes
-  // back at least that far. `moveTo` overwrites the field, so it is set again afterwards.
+  // `epochStartOffset` is where the delivered records of the position's leader epoch begin. If a new leader lacks that epoch, the fetcher
+  // must go back at least that far. `moveTo` treats each move as a seek, and resets the field to the new offset. Here reading merely goes
+  // on, so the field keeps its value or, if the batch has another epoch, becomes the batch's first offset.
   const epochStartOffset = position.leaderEpoch === leaderEpoch ? position.epochStartOffset : firstOffset
   position.moveTo({ offset: nextOffset, leaderEpoch })
   position.epochStartOffset = epochStartOffset

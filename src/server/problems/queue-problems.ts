@@ -1,10 +1,13 @@
 // Derives the findings about queues (share groups) for `vltava cluster health` from what their coordinator has measured. They are faults of
 // an application, and so never hold up a rolling restart. No I/O.
 //
-// A partition's `status` is its share partition's state, and is null before the first fetch. Its `backlog` is the measured lag. A `hold` is
-// a policy that keeps records back on purpose, such as a rate limit. A `pauseReason` is a limit of the partition that stops new deliveries,
-// such as too many locks. A `blockage` is any other reason why workers get none of the waiting records. `undeliveredCount` is null if it is
-// unknown, and `idleMs`, the time without progress, is absent unless the leader has the share partition loaded.
+// A partition's `status` is the queue's state in it (its *share partition*), and is null before the first fetch. Every record below
+// `status.startOffset` is finished, and none from `status.endOffset` on has been delivered. `backlog` has the bounds of the log and the lag
+// of the undelivered records. `undeliveredCount` is null if it is unknown, and `idleMs`, the time without progress, is absent unless the
+// leader has the share partition loaded.
+//
+// A `hold` is a policy that keeps records back on purpose, such as a rate limit. A `pauseReason` is a limit of the partition that stops new
+// deliveries, such as too many locks. A `blockage` is any other reason why workers get none of the waiting records.
 
 import { plural } from '../../base/display.ts'
 import type { SharePartitionProgress } from '../../broker/groups/share-progress.ts'
@@ -54,7 +57,10 @@ export function* queueProblems(queue: MeasuredQueue): Iterable<NodeFinding> {
   }
 }
 
-/** Whether a leader failed to report a partition whose position is known. */
+/**
+ * Whether a leader failed to report a backlog that could have been measured. That needs an offset to measure from: `status.endOffset`, or 0
+ * for a queue that will `start` at the beginning. A start at the end or at a time has no offset until the leader chooses one.
+ */
 export function isPartlyMeasured({ topics }: MeasuredQueue): boolean {
   return topics.some(({ partitions }) =>
     partitions.some(
@@ -77,6 +83,8 @@ function* policyProblems(
       message: `${name} has workers that disagree with its policy: ${describeConflict(conflict)}`,
       advice: 'Give all workers the same options, or settle the policy with "vltava queue pin".',
     }
+  // With order by key, a leader looks through a limited number of records for one whose key is free. `isLookaheadFull` means that it has
+  // reached that limit and has none to deliver, so the later records wait too, whatever their keys.
   const full = partitions.find(({ status }) => status?.hold?.isLookaheadFull)
   if (full !== undefined && !policy.isPaused)
     yield {
@@ -90,6 +98,7 @@ function* policyProblems(
 function* beyondEndProblems(name: string, { topic, partitions }: MeasuredTopic): Iterable<NodeFinding> {
   for (const { partition, status, backlog } of partitions) {
     if (status === null || backlog === undefined || status.endOffset <= backlog.highWatermark) continue
+    // `divergenceOffset` is set if the log has lost records that the queue had reached. It is where the newer ones in their place begin.
     yield {
       code: 'offset-beyond-end',
       message: `${name} has reached offset ${status.endOffset} in ${topic}/${partition}, which ends at ${backlog.highWatermark}`,

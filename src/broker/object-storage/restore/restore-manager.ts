@@ -3,6 +3,9 @@
 //
 // A restore can leave a topic's records in the object store, where they are read "in place". The `HistoryDownloader` brings such records to
 // the replicas once an operator asks for it. A pin is an object that keeps a backup from deletion while a restore reads it.
+//
+// A downloaded partition is finished once its ISR has the records. The restore is complete only when the replicas outside the ISR, other
+// than observers, have caught up too. These are its *awaited replicas*.
 import { settledWithin } from '../../../base/async/waiting.ts'
 import { groupBy } from '../../../base/collections.ts'
 import { byteSize, operand } from '../../../base/display.ts'
@@ -88,6 +91,8 @@ export class RestoreManager {
     // Another broker asks whether this one can read the backup. Like every handler here without a permission, it serves only other nodes.
     router.handle(checkRestoreSource, async ({ body }) => {
       await catalogAt(context, body.url).readManifest(body)
+      // `restoresTopicState` says that this release, when it restores a single topic, brings back its timers and erases again the keys that
+      // were erased since the backup. A restore that may need either is refused if a broker leaves the flag out.
       return { body: { hasStore: context.stores.own !== null, restoresTopicState: true } }
     })
     router.handle(reportRestores, () => ({ body: this.#report() }))
@@ -101,6 +106,7 @@ export class RestoreManager {
       await storeProgress(context, body)
       return { body: {} }
     })
+    // Likewise, as a leader of the timers topic, it stores such a topic's timers (delayed records and schedules), which are the payload.
     router.handle(restoreTimers, async ({ body, payload }) => {
       await context.timers.restoreTimers(body, payload)
       return { body: {} }
@@ -188,6 +194,8 @@ export class RestoreManager {
     const context = this.#context
     await commitRestoreChange(context, restoreId, { type: 'cancel' })
     const restore = context.image().restores.get(restoreId)
+    // `isPinned` means that the pin may still be there. The controller refuses an unknown id, so a missing restore has just been dropped
+    // to make room for a new one, or this broker's metadata lags. Without the restore's state, its pin cannot be found to remove it.
     if (restore === undefined) return { isPinned: true }
     let isPinned = true
     const removal = removePins(context, restore).then((isRemoved) => {
@@ -210,6 +218,8 @@ function describe(image: ClusterImage, restore: RestoreState, all: BrokerReports
     }
   const reports = all.filter((report) => report.restoreId === restoreId)
   const unfinished = restoringPartitions(image, restoreId)
+  // A broker's `finishedBytes` covers only the unfinished partitions that it leads. The result's `finishedBytes` covers the whole restore:
+  // it is the total size less what those partitions still lack.
   const remainingBytes =
     unfinished.reduce((sum, { remoteLog }) => sum + remoteLog.range.sizeBytes, 0) -
     reports.reduce((sum, { finishedBytes }) => sum + finishedBytes, 0)

@@ -1,4 +1,8 @@
 // Turns typed keys and values into the records that a producer sends.
+//
+// The options `delay`, `at` and `timerId` are accepted here, but are no part of the record. The callers (../topic.ts, ../topic-sender.ts
+// and ../keys/topic-keys.ts) read them from the same options to delay the send.
+
 import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from '../../../base/async/promises.ts'
 import { messageWithCauses } from '../../../base/errors.ts'
 import { isDate, isUint8Array } from '../../../base/type-checks.ts'
@@ -93,17 +97,18 @@ class EncodedRecord implements ProducerRecord {
 
 /**
  * Throws or rejects with INVALID_VALUE, CODEC_UNAVAILABLE or INVALID_ARGUMENT.
- * @param mayWait whether the caller may reuse its buffers before the producer has copied the record
+ * @param mustCopyBuffers whether to copy a key or value that is given as bytes. Set it if the record may wait before the producer takes it,
+ * because the application could reuse its buffers meanwhile.
  */
 export function encodeRecord(
   format: TopicFormat,
   value: unknown,
   options: RecordOptions<unknown>,
   index: RecordIndex,
-  mayWait: boolean,
+  mustCopyBuffers: boolean,
 ): MaybeAsync<ProducerRecord> {
   checkOptionNames(options, index)
-  return encodeFields(format, value, options, index, mayWait)
+  return encodeFields(format, value, options, index, mustCopyBuffers)
 }
 
 export function encodeKey(
@@ -120,7 +125,7 @@ export function encodeFields(
   value: unknown,
   options: RecordOptions<unknown>,
   index: RecordIndex,
-  mayWait: boolean,
+  mustCopyBuffers: boolean,
   caller: Caller = index,
 ): MaybeAsync<ProducerRecord> {
   const { key = null, headers, partition, timestamp, dependsOn, retry } = options
@@ -135,7 +140,7 @@ export function encodeFields(
   // The value comes first: a key is often taken from it, and the value's error names the field.
   let encodedValue = encodePart(format, 'value', value, headers, index)
   let encodedKey = encodePart(format, 'key', key, headers, index)
-  if (mayWait || isPromiseLike(encodedKey) || isPromiseLike(encodedValue)) {
+  if (mustCopyBuffers || isPromiseLike(encodedKey) || isPromiseLike(encodedValue)) {
     // A codec such as `bytes()` returns the caller's own memory.
     if (ArrayBuffer.isView(value)) encodedValue = copyIfBytes(encodedValue)
     if (ArrayBuffer.isView(key)) encodedKey = copyIfBytes(encodedKey)
@@ -294,6 +299,10 @@ function invalidOptionError(caller: Caller, problem: string): VltavaError {
   return new VltavaError('INVALID_ARGUMENT', `${callName(caller)}: ${problem}.`)
 }
 
+/**
+ * A send with an `id`, which the leader deduplicates, goes to ../keys/topic-keys.ts. That checks the option names itself, and calls
+ * `encodeFields`. With `tx`, the send goes to `encodeRecord` like one without an id, and the `id` is refused there.
+ */
 export function hasId(options: unknown): options is { readonly id: string } {
   return typeof options === 'object' && options !== null && 'id' in options && options.id !== undefined
 }

@@ -106,6 +106,8 @@ async function* changesOf<Value>(
   key: Uint8Array,
   signal: AbortSignal | null,
 ): AsyncGenerator<JobUpdate<Value>, void> {
+  // `fetchStatuses` answers in the order of the offsets, but perhaps only for the first few, and for at least one. Each status takes its
+  // job off the front of `jobs`, and the `while` loop asks again for the rest.
   for (const jobs of groupBy([...followed], ({ record }) => record.partition).values())
     while (jobs.length > 0) {
       const call = startCall(context, { signal }, 'followJobs')
