@@ -17,11 +17,10 @@ export interface HistoryEvent {
   readonly record: MetadataRecord
 }
 
-interface PartitionState
-  extends Pick<PartitionImage, 'isr' | 'elr' | 'leader' | 'synced' | 'observers' | 'reassignment'> {
-  /** null if no record has named it yet. */
-  readonly leaderEpoch: number | null
-}
+type PartitionState = Pick<
+  PartitionImage,
+  'isr' | 'elr' | 'leader' | 'leaderEpoch' | 'synced' | 'observers' | 'reassignment'
+>
 
 /** What is known of the partition before the first available record. */
 export interface InitialPartition {
@@ -112,9 +111,8 @@ export class PartitionHistory {
     const { replicas, isr, leader, synced, observers } = record
     this.#replicas = replicas
     // A partition that is added later starts at the epoch of a forced recovery, if there was one. Its record does not tell.
-    const leaderEpoch = createsTopic ? 0 : null
     const leads = createsTopic ? 'leads in leader epoch 0' : 'leads'
-    this.#state = { isr, elr: [], leader, leaderEpoch, synced, observers, reassignment: null }
+    this.#state = { isr, elr: [], leader, leaderEpoch: 0, synced, observers, reassignment: null }
     return [
       `${this.#topicName}/${record.partition} was created with replicas ${replicas.join(', ')}.`,
       leader === null ? 'The partition has no leader.' : `Broker ${leader} ${leads}.`,
