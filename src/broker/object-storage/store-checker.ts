@@ -206,8 +206,8 @@ class CheckPass {
   async #listPartitions(): Promise<TopicPartition[]> {
     const all = new Map<PartitionKey, TopicPartition>()
     const add = (target: TopicPartition): unknown => all.set(keyOf(target), target)
+    // A range is the offsets of a partition that are in the store. Its manifest lists their objects, and is null if it has none.
     for (const { topicId, partitions } of this.#image.topics.values())
-      // A range is the offsets of a partition that are in the store. Its manifest lists their objects, and is null if it has none.
       for (const { partition, remoteLog } of partitions)
         if (remoteLog?.range.manifest) add({ topicId, partition })
     for (const backup of this.#backups)
