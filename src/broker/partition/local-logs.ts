@@ -2,7 +2,7 @@
 // and never runs two operations on one partition at once.
 //
 // A log that may have the last copy of some records is not deleted but *set aside*: its directory is kept for the operator. On a standby
-// (a node for disaster recovery), `pointGuard` is told before a log loses records of the *point*, the state that a recovery would restore.
+// (a node for disaster recovery), `pointGuard` is called before a log loses records of the *point*, the state that a recovery restores.
 
 import { messageWithCauses } from '../../base/errors.ts'
 import { rangeInPlace } from '../../core/log/remote-part.ts'

@@ -344,7 +344,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
     this.#closeTimer?.cancel()
   }
 
-  /** For a close that comes from the network: tells the owner at once. After its own `abort`, the owner is told from a timer instead. */
+  /** For a close that comes from the network: notifies the owner at once. After its own `abort`, a timer notifies it instead. */
   #closeAndNotify(reason: CloseReason): void {
     const isOpening = this.#state === 'opening'
     this.#markClosed()

@@ -293,7 +293,7 @@ export class WsChannel implements Channel, LivenessSignals {
   #accountForRead(hasMessageEnded: boolean): void {
     if (this.#memoryPool === undefined) return
     // `unfinishedBytes` is the size of the incomplete message by its frame headers so far. The account is charged for all of it, and
-    // `onRead` is told the part that has arrived.
+    // `onRead` reports the part that has arrived.
     const { unfinishedBytes, remainingPayloadBytes } = this.#frameHeaderParser
     this.#memoryAccount?.read(unfinishedBytes, hasMessageEnded)
     if (this.#isDeliveringEvents)
